@@ -123,6 +123,22 @@ class OrderEdit:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OrderBalance:
+    """An order's money by all means of payment, in minor units of its currency."""
+
+    paid: int
+    """What the customer has paid, before refunds: the order's `captured`, plus `paid_elsewhere`."""
+    paid_elsewhere: int
+    """The part of `paid` that did not pass through the payment gateway, such as a gift card or a shop's own payment."""
+    returned: int
+    """What has gone back: refunds that the provider has accepted, repayments outside the gateway, and lost disputes."""
+    owed: int
+    """What the shop must still pay back."""
+    due: int
+    """What the customer must still pay, including an amount that is only authorized."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
     """The current state of an order. Amounts are in minor units of `currency`."""
 
@@ -142,6 +158,7 @@ class Order:
     captured: int
     """What the payment provider has collected, before refunds. Includes a payment that the checkout captured."""
     refunded: int
+    """The completed refunds of `captured`. `balance` also has the money outside the payment gateway."""
     lines: tuple[OrderLine, ...]
     parcels: tuple[Parcel, ...]
     returns: tuple[ReturnEntry, ...]
@@ -170,6 +187,8 @@ class Order:
     """The earliest `return_deadline` of the lines. Like `returnable`, it changes with time and not with `position`."""
     status_url: str | None = field(default=None, repr=False)
     """The signed link to the customer's page. None unless `customer` is set and the page is configured."""
+    balance: OrderBalance | None = None
+    """None only in the response of an older server."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,16 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from orderwright.application.api.models import ComponentLine, Hold, Order, OrderEdit, OrderLine, Parcel, ParcelStatus
+from orderwright.application.api.models import (
+    ComponentLine,
+    Hold,
+    Order,
+    OrderBalance,
+    OrderEdit,
+    OrderLine,
+    Parcel,
+    ParcelStatus,
+)
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
@@ -21,7 +30,7 @@ from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.edits.rules import revision
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.values import Units, by_line
@@ -60,6 +69,7 @@ def build_order(
     summary = fold_order(events)
     view, promise = view or view_of(summary.order_id, events), promise or Promise()
     placed = view.placed
+    money = balance(view)
     returnable = returnable or Returnable()
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
@@ -73,7 +83,7 @@ def build_order(
         currency=summary.currency,
         total=summary.total,
         shipping=placed.shipping.amount,
-        captured=balance(view).received,
+        captured=money.received,
         refunded=summary.refunded,
         lines=_lines(view, promise, returnable),
         parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
@@ -101,6 +111,13 @@ def build_order(
         tags=placed.tags,
         expected_on=promise.expected_on,
         return_deadline=min(returnable.deadlines.values(), default=None),
+        balance=public_balance(money),
+    )
+
+
+def public_balance(money: Balance) -> OrderBalance:
+    return OrderBalance(
+        paid=money.paid, paid_elsewhere=money.paid_elsewhere, returned=money.returned, owed=money.owed, due=money.due
     )
 
 

@@ -80,7 +80,11 @@ class SettleMoneyOwed(OrderCommand):
             return on_payment(view, paid)
         if item.debt is None or item.amount is None:
             raise TypeError(f"{item.key} is listed as money owed without a source or an amount")
-        event = MoneyOwedSettled(debt=item.debt, amount=item.amount, by=context.actor, note=note, at=context.now)
+        # The advice also has staff settle a debt that a shop or the provider has paid, or that was never due.
+        is_repaid = item.debt == "outside" and not (view.process.shop.last_read or view.process.shop_changes)
+        event = MoneyOwedSettled(
+            debt=item.debt, amount=item.amount, by=context.actor, note=note, at=context.now, notify=is_repaid
+        )
         return ((process_stream(view.order_id), (event,)),)
 
     def effect(self, change: Transition) -> Effect:

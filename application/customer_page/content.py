@@ -19,6 +19,7 @@ from orderwright.domain.order.prices import Totals, kept_units, priced_items, to
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.payments.amount_due import due_from_customer
+from orderwright.domain.process.payments.balance import balance, outside_account
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money, Units, by_line, subtract_units
@@ -103,14 +104,13 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
     view: OrderView,
     *,
     now: datetime,
-    refunded: int,
     expected_on: Mapping[int, date],
     tracking_url: Callable[[str, str], str],
     is_gift: bool,
     return_days: int,
     payment_url: str,
 ) -> OrderContent:
-    """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number.
+    """Describe an order. `expected_on` has dates by line number.
 
     A gift has no prices, because its recipient may get the link. A free replacement and a cancelled order have none.
     """
@@ -126,14 +126,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
     unshipped = Counter({line.number: line.quantity for line in placed.lines}) - by_line(order.cancelled)
     unshipped -= by_line(units for parcel in visible for units in parcel.units)
     backordered = (backordered + by_line(rest_of_bundles(placed.bundles, units_of(view, +backordered)))) & unshipped
-    process, currency = view.process, placed.total.currency
-    outside = max(process.settled.get("outside", 0), process.shop.refunded)
-    # A connected order's debt is also settled if the customer never paid it or got the goods from the shop.
-    repaid = process.shop.refunded if process.shop.last_read else outside
-    owed = sum(
-        s.amount.amount for refund in view.payment.refunds.values() for s in refund.shares.values() if s.is_owed()
-    )
-    owed += max(0, sum(refund.amount.amount for refund in process.outside_refunds) - outside)
+    refunded, refund_pending = _refunds(view)
     kept = kept_units(placed, order.cancelled)
     lines = placed.lines_by_number()
     has_goods = any(not lines[units.line].digital for units in kept)
@@ -160,8 +153,8 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
             if not item.claim
         ],
         replacements=[decode_id(order_id) for order_id in view.returns.replacement_ids()],
-        refunded=Money(amount=refunded + repaid, currency=currency),
-        refund_pending=Money(amount=owed, currency=currency),
+        refunded=refunded,
+        refund_pending=refund_pending,
         totals=totals(placed, order.cancelled) if shows_prices else None,
         return_days=return_days if has_goods else 0,
         payment=_awaited_payment(view, payment_url, is_gift=is_gift),
@@ -221,6 +214,20 @@ def _parcel(parcel: Fulfillment, contents: list[Item], tracking_url: Callable[[s
         tracking=tracking,
         tracking_url=url if url.startswith(("https://", "http://")) else "",
     )
+
+
+def _refunds(view: OrderView) -> tuple[Money, Money]:
+    """Return what the customer has got back, and what is certain to follow."""
+    money = balance(view)
+    shop = view.process.shop
+    refunds = [refund for refund in view.payment.refunds.values() if refund.currency() == view.placed.total.currency]
+    at_provider = sum(refund.amount_in("pending") for refund in refunds)
+    # Staff also settle a shop's debt without paying, for example if the customer got the goods from the shop.
+    repaid = shop.refunded if shop.last_read else money.repaid
+    owed_outside = money.owed_outside
+    if shop.last_read or view.process.shop_changes:
+        owed_outside = min(owed_outside, max(0, outside_account(view).approved - repaid))
+    return view.money(money.refunded - at_provider + repaid), view.money(at_provider + money.unsent + owed_outside)
 
 
 def _status(view: OrderView, parcels: set[str], *, is_complete: bool) -> str:

@@ -17,7 +17,6 @@ from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.label_documents import LabelDocuments
@@ -102,12 +101,11 @@ class CustomerOrders:
         return OpenedOrder(view=view, events=events, person=person, now=now)
 
     def content(self, order: OpenedOrder) -> OrderContent:
-        view, refunded = order.view, fold_order(order.events).refunded
+        view = order.view
         [promise] = self.promises.of_orders([view])
         return order_content(
             view,
             now=order.now,
-            refunded=refunded,
             expected_on=promise.lines,
             tracking_url=self.tracking_url,
             is_gift=bool(order.person.gift_message),

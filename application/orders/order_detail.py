@@ -32,6 +32,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.jobs import JobRow, Step
+from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.attention import possible_unknown_skus
@@ -89,6 +90,10 @@ class OrderDetail:
         placed = self.view.placed
         bundles = {bundle.line.number for bundle in placed.bundles}
         return [line for line in placed.lines if line.bundle in bundles]
+
+    @property
+    def balance(self) -> Balance:
+        return balance(self.view)
 
     @property
     def paid_at_checkout(self) -> int:

@@ -1,10 +1,16 @@
-"""The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels."""
+"""The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels.
+
+`paid` and `returned` are those of the order's balance. Computing a balance needs the order's whole history, which is
+too slow for every event. So the handlers add up the routine payments, and `project` reads the balance again after any
+other event that can change it, such as a refund.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, get_args
+from typing import Any, Literal, get_args
 
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, from_recorded
 from orderwright.domain import fulfillment as parcels
@@ -12,11 +18,22 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
-from orderwright.domain.payment.surcharge import edit_of, is_capture_id
+from orderwright.domain.payment.surcharge import edit_of
+from orderwright.domain.process.core.events import MoneyOwedSettled
+from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
 Parcel = dict[str, Any]
+PaymentPhase = Literal["none", "authorized", "charging", "prepaid", "voided"]
+"""The progress of the order's own payment, without those of its edits.
+
+`charging` starts with the first capture, and `voided` means a void before it. A `prepaid` order needs no capture,
+because the checkout has captured the money or the gateway has nothing to collect.
+"""
+LoadViews = Callable[[list[str]], Iterable[processes.OrderView]]
+"""Returns the state of these orders after the events that are being projected."""
 ParcelStatusEvent = (
     parcels.LabelPurchased
     | parcels.PickStarted
@@ -67,12 +84,18 @@ class OrderSummary:
     placed_position: int
     position: int
     last_event: str
+    paid: int
+    returned: int
+    payment_phase: PaymentPhase
 
 
-def project(rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEnvelope]) -> Mapping[str, OrderSummary]:
+def project(
+    rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEnvelope], load_views: LoadViews
+) -> Mapping[str, OrderSummary]:
     """Apply events to `rows`, which must hold the existing rows of the affected orders. Return the changed rows."""
     changed: dict[str, OrderSummary] = {}
     last: dict[str, EventEnvelope] = {}
+    stale_balances: set[str] = set()
     for envelope in envelopes:
         kind, subject = envelope.kind, envelope.subject
         last[subject] = envelope
@@ -81,18 +104,25 @@ def project(rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEn
         elif subject not in rows:
             raise Poison(f"{envelope.stream}: found a {kind.__name__} event for an order that was never placed")
         elif kind not in _PAYLOAD_IGNORED:
+            if kind in _BALANCE_EVENTS and not _is_routine(rows[subject], envelope.event):
+                stale_balances.add(subject)
             _apply(rows[subject], envelope)
+    for view in load_views(sorted(stale_balances)) if stale_balances else ():
+        money = balance(view)
+        rows[view.order_id].paid = money.paid
+        rows[view.order_id].returned = money.returned
     for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
         row.position, row.updated_at, row.last_event = envelope.position, envelope.at, envelope.kind.__name__
+        row.payment = _payment_status(row)
         row.fulfillment = fulfillment_status(row)
         row.stage = stage_of(row)
     return changed
 
 
-def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
+def fold_order(events: Sequence[RecordedEvent]) -> OrderSummary:
     """Build one order's row from all its events."""
-    (row,) = project({}, map(from_recorded, events)).values()
+    (row,) = project({}, map(from_recorded, events), lambda ids: [view_of(ids[0], events)]).values()
     return row
 
 
@@ -130,7 +160,7 @@ def stage_of(row: OrderSummary) -> str:
         return "cancelling"
     if row.holds:
         return "held"
-    if row.payment == "none":
+    if row.payment_phase == "none":
         return "placed" if row.risk is None else "approved"
     return _work_stage(row, [parcel["state"] for parcel in row.parcel_details])
 
@@ -154,7 +184,7 @@ def _apply(row: OrderSummary, envelope: EventEnvelope) -> None:
         change(row, envelope.event)
     elif parcel_change := _PARCEL_CHANGES.get(envelope.kind):
         parcel_change(row, envelope.part, envelope.event)
-    else:
+    elif envelope.kind not in _BALANCE_EVENTS:
         raise Poison(f"{envelope.stream}: {envelope.kind.__name__} is not an order event")
 
 
@@ -191,6 +221,9 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         placed_position=envelope.position,
         position=envelope.position,
         last_event="OrderPlaced",
+        paid=placed.settled_elsewhere(),
+        returned=0,
+        payment_phase="none",
     )
 
 
@@ -232,7 +265,6 @@ def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
 
 def _edited(row: OrderSummary, event: orders.OrderEdited) -> None:
     row.total, row.risk = event.total.amount, None
-    row.payment = _payment_status(row) if row.payment == "overcharged" else row.payment
     row.lines += len(event.ordered_lines())
     row.units += sum(line.quantity for line in event.lines)
     row.units_cancelled += _count(event.units)
@@ -251,32 +283,56 @@ def _assignment_extended(row: OrderSummary, event: orders.AssignmentExtended) ->
 
 def _closed(row: OrderSummary, event: orders.OrderClosed | orders.OutcomeCorrected) -> None:
     row.outcome = event.outcome
-    if row.refunded and row.payment == "none":  # only an edit was paid
-        row.payment = _payment_status(row)
 
 
 # --- payment events ---
 
 
+def _is_routine(row: OrderSummary, event: object) -> bool:
+    """Return whether `paid` and `returned` stay right without reading the balance. `row` precedes the event."""
+    match event:
+        case payments.Authorized():
+            return row.payment_phase != "prepaid" and not edit_of(event)
+        case payments.Captured():
+            return not edit_of(event)
+        case payments.Voided():
+            return row.payment_phase != "prepaid"
+        case ShopOrderRead():
+            return row.paid >= row.total and not (event.is_unpaid or event.explained or row.returned)
+        case _:
+            return False
+
+
 def _authorized(row: OrderSummary, event: payments.Authorized) -> None:
     row.voided = row.authorized - row.captured  # the remainder of any earlier authorization has expired
     row.authorized += event.amount.amount
-    is_first = row.payment in {"none", "authorized"}  # only the payment of an edit can have been captured
-    row.payment = _payment_status(row) if (row.captured and not is_first) or row.payment == "unpaid" else "authorized"
+    if event.taken or not event.amount.amount:
+        row.paid += event.amount.amount
+        row.payment_phase = "prepaid"
+    else:
+        row.payment_phase = "charging" if row.payment_phase in {"charging", "prepaid"} else "authorized"
 
 
 def _captured(row: OrderSummary, event: payments.Captured) -> None:
     row.captured += event.amount.amount
-    if row.payment == "unpaid":
-        _parcel_by_fulfillment_id(row, event.fulfillment_id).pop("money", None)
-    row.payment = _payment_status(row)
+    if row.payment_phase != "prepaid":
+        row.paid += event.amount.amount
+    _start_charging(row)
+    for parcel in row.parcel_details:
+        if "money" in parcel and parcel["number"] == fulfillment_number(event.fulfillment_id):
+            del parcel["money"]
+
+
+def _start_charging(row: OrderSummary) -> None:
+    if row.payment_phase != "prepaid":
+        row.payment_phase = "charging"
 
 
 def _captured_externally(row: OrderSummary, event: payments.CapturedExternally) -> None:
     if event.amount.currency == row.currency:
         row.captured += event.amount.amount
         row.authorized += event.amount.amount - event.from_authorization
-        row.payment = _status_after_external_change(row)
+        _start_charging(row)
 
 
 def _surcharge_changed(row: OrderSummary, event: payments.PaymentEvent) -> None:
@@ -286,39 +342,24 @@ def _surcharge_changed(row: OrderSummary, event: payments.PaymentEvent) -> None:
         row.authorized += event.amount.amount
 
 
-def _voided_externally(row: OrderSummary, event: payments.VoidedExternally) -> None:
-    row.voided += event.amount.amount
-    row.payment = "voided" if row.payment == "authorized" else _status_after_external_change(row)
-
-
-def _status_after_external_change(row: OrderSummary) -> str:
-    """Return the payment status after a capture or void made directly at the payment provider.
-
-    The provider may have closed the authorization early, so an order with nothing left to capture can be partly unpaid.
-    """
-    status = _payment_status(row)
-    return "partially_paid" if status == "paid" and row.captured < row.total and row.outcome is None else status
-
-
 def _capture_failed(row: OrderSummary, event: payments.CaptureFailed) -> None:
-    _parcel_by_fulfillment_id(row, event.fulfillment_id)["money"] = row.payment = "unpaid"
+    _parcel_by_fulfillment_id(row, event.fulfillment_id)["money"] = "unpaid"
 
 
 def _settled(row: OrderSummary, event: payments.ParcelSettled) -> None:
     _parcel_by_fulfillment_id(row, event.fulfillment_id).update(money=event.how, settled=event.amount.amount)
-    row.payment = _payment_status(row)
+    _start_charging(row)
 
 
 def _parcel_by_fulfillment_id(row: OrderSummary, fulfillment_id: str) -> Parcel:
     return _parcel(row, fulfillment_number(fulfillment_id))
 
 
-def _voided(row: OrderSummary, event: payments.Voided) -> None:
-    if not event.amount.amount:  # an unused checkout payment
-        row.payment = "voided" if row.payment == "none" else row.payment
-        return
+def _voided(row: OrderSummary, event: payments.Voided | payments.VoidedExternally) -> None:
+    """Count a void. One without an amount cancels a checkout payment that the order did not use."""
     row.voided += event.amount.amount
-    row.payment = "voided" if row.payment == "authorized" and not row.refunded else _payment_status(row)
+    if row.payment_phase == ("authorized" if event.amount.amount else "none"):
+        row.payment_phase = "voided"
 
 
 def _refunded(
@@ -326,13 +367,6 @@ def _refunded(
 ) -> None:
     if event.amount.currency == row.currency:
         row.refunded += event.amount.amount
-        row.payment = row.payment if _concerns_only_an_edit(row, event) else _payment_status(row)
-
-
-def _concerns_only_an_edit(row: OrderSummary, event: object) -> bool:
-    """Return whether a refund returns the payment of an edit while the order's own payment is still to be captured."""
-    is_waiting = row.payment in {"none", "authorized"} and row.outcome is None
-    return is_waiting and is_capture_id(getattr(event, "fulfillment_id", ""))
 
 
 def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
@@ -343,21 +377,38 @@ def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
 def _refund_bounced(row: OrderSummary, event: payments.RefundBounced | payments.ExternalRefundFailed) -> None:
     if event.amount.currency == row.currency:
         row.refunded -= event.amount.amount
-        row.payment = row.payment if _concerns_only_an_edit(row, event) else _payment_status(row)
 
 
-def _payment_status(row: OrderSummary) -> str:
-    """Return the payment status after shipping. Unpaid and written-off parcels take precedence."""
-    statuses = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
-    if statuses and (uncollected := next((status for status in ("unpaid", "written_off") if status in statuses), None)):
-        return uncollected
-    if row.captured - row.refunded > row.total:
+def _payment_status(row: OrderSummary) -> str:  # noqa: PLR0911 - one case per status
+    """Return the payment status, one of `order_stages.PAYMENTS`. The first match applies."""
+    uncollected = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
+    for status in ("unpaid", "written_off"):
+        if status in uncollected:
+            return status
+    phase = row.payment_phase
+    if phase in {"none", "authorized"} and row.outcome is None and row.returned <= row.captured:
+        return phase  # only the payment of an edit can have been captured or refunded
+    if row.captured - row.returned > row.total:
         return "overcharged"
-    if row.refunded:
-        # A prepayment counts as captured only once it ships, but can be refunded externally before that.
-        return "refunded" if row.refunded >= (row.captured or row.authorized - row.voided) else "partially_refunded"
-    elsewhere = sum(parcel["settled"] for parcel in row.parcel_details if "settled" in parcel) if statuses else 0
-    return "paid" if row.captured + elsewhere >= row.authorized - row.voided else "partially_paid"
+    if row.paid and row.returned:
+        return "refunded" if row.returned >= row.paid else "partially_refunded"
+    if phase == "charging":
+        return "paid" if _is_fully_charged(row) else "partially_paid"
+    if phase != "prepaid":
+        return phase
+    if row.paid or not row.total:
+        return "paid"
+    return "voided" if row.outcome == "cancelled" else "authorized"  # a connected shop has not collected the money
+
+
+def _is_fully_charged(row: OrderSummary) -> bool:
+    if row.paid >= row.total:
+        return True
+    if row.units_shipped + row.units_cancelled < row.units:
+        return False
+    # The row lacks the price of cancelled units. Their part of the authorization is voided after the last capture.
+    settled: int = sum(parcel.get("settled", 0) for parcel in row.parcel_details)
+    return row.captured + settled >= row.authorized - row.voided
 
 
 # --- fulfillment events ---
@@ -490,7 +541,7 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     payments.ParcelSettled: _settled,
     payments.Voided: _voided,
     payments.CapturedExternally: _captured_externally,
-    payments.VoidedExternally: _voided_externally,
+    payments.VoidedExternally: _voided,
     payments.RefundedExternally: _refunded,
     payments.ExternalRefundFailed: _refund_bounced,
     payments.Refunded: _refunded,
@@ -509,5 +560,18 @@ _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = 
     parcels.ShipmentAccepted: _shipment_accepted,
     parcels.DeliveryWithdrawn: _delivery_withdrawn,
 }
-DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
+_BALANCE_EVENTS = frozenset[type[Any]](
+    {
+        *get_args(payments.PaymentEvent),
+        *(orders.OrderEdited, orders.PaidElsewhere),
+        *(MoneyOwedSettled, ShopOrderRead, ShopRefundRecorded),
+    }
+) - {
+    *(payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted),
+    *(payments.AuthorizationDeclined, payments.AuthorizationExpiring, payments.CaptureFailed, payments.VoidFailed),
+    *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.OutcomeUnknown),
+    *(payments.FraudAlertOpened, payments.FraudAlertClosed),
+}
+"""The events that can change what the customer has paid or got back."""
+DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_BALANCE_EVENTS, *_CHANGES, *_PARCEL_CHANGES})
 _PAYLOAD_IGNORED = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

@@ -21,6 +21,7 @@ from orderwright.domain.process import MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, ShopLine, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import outside_account
+from orderwright.domain.process.payments.capture_amounts import units_not_cancelled
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship
@@ -56,7 +57,8 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
         if new_refund.amount > itemized and is_before_shipping:
-            draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
+            is_in_doubt = _may_cover_a_unit(draft.view, unexplained)
+            draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=is_in_doubt)
     _check_earlier_refunds(draft, order)
 
 
@@ -89,12 +91,15 @@ def unsettled_debt(view: OrderView) -> int:
     return _debt(view) - view.process.settled.get("outside", 0)
 
 
-def settle_debt(draft: Draft, amount: int) -> None:
-    """Record up to this amount of the open debt as settled."""
+def settle_debt(draft: Draft, amount: int, *, new_refund: int = 0) -> None:
+    """Record up to this amount of the open debt as settled. Email the customer if `new_refund` has paid just that."""
     settled = draft.view.money(max(0, min(amount, unsettled_debt(draft.view))))
     if settled.amount:
         context = draft.context
-        draft.record(MoneyOwedSettled(debt="outside", amount=settled, by=context.actor, note="", at=context.now))
+        notify = settled.amount == new_refund and not draft.new_read.shop_sends_emails
+        draft.record(
+            MoneyOwedSettled(debt="outside", amount=settled, by=context.actor, note="", at=context.now, notify=notify)
+        )
 
 
 def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
@@ -125,6 +130,13 @@ def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
         refusal = draft.run(CreateReturn, lines=dict(to_return), override_window=True)
         if refusal:
             draft.conflict(f"shipped units were restocked in the shop, but {refusal.reason}")
+
+
+def _may_cover_a_unit(view: OrderView, refunded: int) -> bool:
+    """Return whether the amount reaches the price of any unit that is not cancelled. A free unit needs no refund."""
+    kept = units_not_cancelled(view)
+    prices = [line.amount // line.quantity for line in view.placed.lines if line.amount and kept[line.number]]
+    return refunded + _tolerance(view) >= min(prices, default=0)
 
 
 def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
@@ -191,7 +203,7 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
     if order.received:  # the shop cannot owe more than it has kept
         kept_money = max(0, order.received - order.refunded)
         amount = max(amount, unsettled - kept_money)
-    settle_debt(draft, amount)
+    settle_debt(draft, amount, new_refund=new_refund)
     if order.received is None:  # such a shop refunds only up to its current total
         draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + reduction))
 

@@ -63,6 +63,8 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     due: AmountDue | None = None
     currency: str = ""
     return_fee: Money | None = None
+    outside_refund: Money | None = None  # the part of a refund that the shop pays outside the gateway
+    refunds_difference: bool = False  # the customer has paid more than the total after a cancellation or an edit
     approval: Literal["", "may_wait", "is_unsent"] = ""
 
 

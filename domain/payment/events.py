@@ -83,6 +83,10 @@ class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True
     taken: str = ""
 
     def summary(self) -> str:
+        if self.taken:
+            return f"{format_money(self.amount)} paid at checkout"
+        if not self.amount.amount:
+            return "nothing to authorize"
         return f"{format_money(self.amount)} authorized until {format_time(self.expires_at)}"
 
 

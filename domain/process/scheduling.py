@@ -468,6 +468,9 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     if refunds := view.payment.refunds:
         paid = [number for number, refund in refunds.items() if refund.is_done()]
         emails += [(0, ordinals.email_ordinal(Template.REFUNDED, number)) for number in paid]
+    if repayments := view.process.repayments:
+        announced = [number for number, repayment in enumerate(repayments, start=1) if repayment.notify]
+        emails += [(0, ordinals.email_ordinal(Template.REPAID, number)) for number in announced]
     if HoldReason.AWAITING_PAYMENT in view.order.holds and view.payment.declined:
         emails.append((0, ordinals.email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:

@@ -22,6 +22,7 @@ from orderwright.entrypoints.cli.output import cell, in_time_zone
 
 if TYPE_CHECKING:
     from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
+    from orderwright.application.projections.order_summary import OrderSummary
     from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -84,7 +85,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             customers=customers,
         )
         matches = orders.find(criteria, limit=limit, at_least=at_least, personal_data=True)
-        rows = ({**asdict(order.summary), "stuck": order.stuck} for order in matches)
+        rows = ({**_summary_row(order.summary), "stuck": order.stuck} for order in matches)
         if cli.output_format == "table":
             rows = (_format_amounts(row) | {"status": status_name(row["stage"])} for row in rows)
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
@@ -92,6 +93,10 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         cli.echo(f"showing the newest {counted(limit, 'order')}; increase --limit to show more")
     if stage in _OTHER_STATUSES:
         cli.echo(f"{_OTHER_STATUSES[stage]}; use --fulfillment {stage} to include such orders")
+
+
+def _summary_row(summary: "OrderSummary") -> dict[str, Any]:
+    return {name: value for name, value in asdict(summary).items() if name != "payment_phase"}
 
 
 def status_name(stored: str) -> str:
@@ -146,6 +151,9 @@ def show(
     fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
     placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
     cli.object(fields | _format_details(placed, order["currency"]))
+    print("\nBALANCE")
+    amounts = {name: format_money(amount, order["currency"]) for name, amount in order["balance"].items()}
+    cli.rows([amounts], list(amounts))
     for title, key, columns in (*_SECTIONS, *_DETAIL_SECTIONS) if show_all else _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
@@ -214,6 +222,7 @@ _DETAIL_SECTIONS = (
 
 def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
+    from orderwright.application.api.order_response import public_balance
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
 
@@ -221,7 +230,7 @@ def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     edited = line_changes(order.view)
     texts, _ = order_texts(order.view, runtime.queries.order_detail.keys())
     return {
-        **asdict(order.summary),
+        **_summary_row(order.summary),
         "holds": list(dict.fromkeys(order.summary.holds)),
         "hold_details": [_hold_row(hold) for hold in order.view.order.holds.values()],
         "person": order.person,
@@ -238,6 +247,7 @@ def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
         "parcels": order.summary.parcel_details,
         "steps": [asdict(step) for step in order.steps],
         "paid_at_checkout": order.paid_at_checkout,
+        "balance": asdict(public_balance(order.balance)),
         "unpaid": order.unpaid,
         "settled": [structs.asdict(part) for part in order.view.placed.settled],
         "edits": [asdict(edit) for edit in edit_summaries(order.view)],

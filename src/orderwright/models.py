@@ -8,6 +8,7 @@ from orderwright.application.api.models import Document as Document
 from orderwright.application.api.models import Hold as Hold
 from orderwright.application.api.models import IncomingStock as IncomingStock
 from orderwright.application.api.models import Order as Order
+from orderwright.application.api.models import OrderBalance as OrderBalance
 from orderwright.application.api.models import OrderEdit as OrderEdit
 from orderwright.application.api.models import OrderLine as OrderLine
 from orderwright.application.api.models import Page as Page

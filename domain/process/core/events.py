@@ -226,7 +226,7 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
         return f"{format_money(self.amount)} to be refunded outside the gateway, reason {self.reason}"
 
 
-class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
+class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator recorded that the shop repaid the customer outside Orderwright.
 
     `debt` says why the shop owed the money:
@@ -234,13 +234,18 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
     - `outside`: a refund was due for a payment made outside the gateway, such as by gift card.
     - `overpayment`: the customer paid more than the goods cost.
     - `external_refund`: a refund that was issued directly at the payment provider failed.
+
+    With `notify`, the customer gets a refund email. It is false if the debt may have ended without a payment.
     """
+
+    SCHEMA = 2
 
     debt: Debt
     amount: Money
     by: str
     note: Note
     at: datetime
+    notify: bool = False
 
     def summary(self) -> str:
         return f"{format_money(self.amount)} owed ({self.debt}) recorded as settled"

@@ -66,6 +66,7 @@ class Process(Struct, frozen=True, kw_only=True):
     outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()  # refunds that the gateway cannot pay
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     settled_by_connector: int = 0  # the part of `settled` that a connected shop has refunded or will never collect
+    repayments: tuple[process_events.MoneyOwedSettled, ...] = ()  # the events that `settled` adds up
     delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
@@ -228,7 +229,7 @@ def _apply_settlement(process: Process, event: process_events.MoneyOwedSettled) 
     if process.shop.is_connector(event.by):
         process = replace(process, settled_by_connector=process.settled_by_connector + event.amount.amount)
     total = process.settled.get(event.debt, 0) + event.amount.amount
-    return replace(process, settled={**process.settled, event.debt: total})
+    return replace(process, settled={**process.settled, event.debt: total}, repayments=(*process.repayments, event))
 
 
 def _apply_recovery_check(process: Process, event: process_events.RecoveryChecked) -> Process:

@@ -17,6 +17,7 @@ class Template:
     PAYMENT_DECLINED = 1_000  # plus the number of the authorization
     CANCELLED = 2_000  # plus the number of the cancellation
     REFUNDED = 3_000_000  # plus the number of the refund
+    REPAID = 3_500_000  # plus the number of the repayment outside the gateway
     RETURN = 4_000_000  # plus ten times the number of the return, plus a `ReturnEmail`
     EDITED = 100_000_000  # plus the number of the edit
 
@@ -67,7 +68,13 @@ def parse_email(ordinal: int) -> Email:
     if Template.RETURN < ordinal < Template.EDITED:
         number, email = divmod(ordinal - Template.RETURN, _ORDINALS_PER_RETURN)
         return Email(Template.RETURN, number, ReturnEmail(email))
-    for template in (Template.EDITED, Template.REFUNDED, Template.CANCELLED, Template.PAYMENT_DECLINED):
+    for template in (
+        Template.EDITED,
+        Template.REPAID,
+        Template.REFUNDED,
+        Template.CANCELLED,
+        Template.PAYMENT_DECLINED,
+    ):
         if ordinal > template:
             return Email(template, ordinal - template)
     return Email(ordinal)

@@ -19,9 +19,10 @@ from orderwright.domain.process.core.ordinals import ReturnEmail, Template, pars
 from orderwright.domain.process.core.pending_calls import unexpected_response
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.payments.amount_due import due_from_customer
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream
-from orderwright.domain.values import Money, Units, add_units, by_line, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
 """A template name and its variables."""
@@ -83,6 +84,8 @@ def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> s
     match template:
         case Template.REFUNDED:
             numbered_at = view.payment.refunds[number].approved_at
+        case Template.REPAID:
+            numbered_at = view.process.repayments[number - 1].at
         case Template.EDITED:
             numbered_at = view.order.edits[number - 1].request.at
         case Template.RETURN:
@@ -120,6 +123,9 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
         case Template.REFUNDED:
             refund = view.payment.refunds[number]
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
+        case Template.REPAID:
+            repaid = view.process.repayments[number - 1].amount
+            return "refunded", _amount_variables(repaid.amount, repaid.currency)
         case Template.CANCELLED:
             return _cancelled_email(view, number)
         case Template.EDITED:
@@ -215,18 +221,21 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
         case Template.DELAYED if view.process.delay_email:
             items = priced_items(placed, view.process.delay_email.units)
         case Template.REFUNDED:
-            items = priced_items(placed, view.payment.refunds[number].units)
-            # Fees and earlier refunds make the amount differ from the prices.
-            details = replace(details, currency="", return_fee=_return_fee(view, number))
+            return _refund_details(view, number)
+        case Template.REPAID:
+            return _repayment_details(view, number)
         case Template.CANCELLED:
             kept = kept_units(placed, order.cancelled_after[number - 1])  # the units that this cancellation left
             items = priced_items(placed, _units_of_cancellation(order, number), after=kept)
+            details = replace(details, refunds_difference=_paid_more_than_total(view))
         case Template.EDITED:
             edit = order.edits[number - 1]
             added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in edit.request.lines]
             items = priced_items(placed, added)
             removed = priced_items(placed, edit.request.units, after=kept_units(placed, edit.cancelled_after))
-            details = replace(details, removed=removed)
+            details = replace(
+                details, removed=removed, refunds_difference=edit.increase < 0 and _paid_more_than_total(view)
+            )
         case _:  # `Template.PAYMENT_DECLINED`
             items = priced_items(placed, kept_units(placed, order.cancelled))
             details = replace(details, totals=totals(placed, order.cancelled), due=due_from_customer(view))
@@ -242,13 +251,45 @@ def _units_of_cancellation(order: Order, number: int) -> tuple[Units, ...]:
     return add_units((), subtract_units(cancelled_until_then, [*order.edited_out, *in_partial_ones]))
 
 
-def _return_fee(view: OrderView, number: int) -> Money | None:
-    """Return the fee that was deducted from refund `number`, if that refund settles a return of any related order."""
+def _paid_more_than_total(view: OrderView) -> bool:
+    """Return whether the customer paid for goods that were removed. The refund may precede or follow the email."""
+    money = balance(view)
+    return money.paid - money.lost > money.goods and bool(money.owed or money.refunded or money.repaid)
+
+
+def _refund_details(view: OrderView, number: int) -> EmailDetails:
+    """Describe a gateway refund. It has no prices, because fees and earlier refunds make its amount differ from them."""
     refund = view.payment.refunds[number]
+    fee = _return_fee(view, refund.units, refund.approved_at)
+    return EmailDetails(
+        items=priced_items(view.placed, refund.units),
+        return_fee=view.money(fee) if fee else None,
+        outside_refund=next((part.amount for part in view.process.outside_refunds if part.refund == number), None),
+    )
+
+
+def _repayment_details(view: OrderView, number: int) -> EmailDetails:
+    """Describe a repayment. It lists items only if it pays exactly the refunds approved since the previous one."""
+    *earlier, repayment = view.process.repayments[:number]
+    refunds = [
+        refund
+        for refund in view.process.outside_refunds
+        if refund.at <= repayment.at and all(previous.at < refund.at for previous in earlier)
+    ]
+    if sum(refund.amount.amount for refund in refunds) != repayment.amount.amount:
+        return EmailDetails()
+    units = add_units((), [units for refund in refunds for units in refund.units])
+    # The email about a refund's gateway part has already named its fee.
+    fee = sum(_return_fee(view, refund.units, refund.at) for refund in refunds if not refund.refund)
+    return EmailDetails(items=priced_items(view.placed, units), return_fee=view.money(fee) if fee else None)
+
+
+def _return_fee(view: OrderView, units: Sequence[Units], approved_at: datetime | None) -> int:
+    """Return the fee that was deducted from a refund, if that refund settles a return of any related order."""
     for credit in view.returns.credits:
-        if credit.fee and credit.at == refund.approved_at and by_line(credit.units) == by_line(refund.units):
-            return view.money(credit.fee)
-    return None
+        if credit.fee and credit.at == approved_at and by_line(credit.units) == by_line(units):
+            return credit.fee
+    return 0
 
 
 def _return_details(

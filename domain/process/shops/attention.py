@@ -54,7 +54,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
                 )
                 actions = [cancel, replace(release, when=Condition.SHIP_REGARDLESS), *actions]
             else:
-                advice = "Compare the order with the shop. Cancel it, or correct it, before you release its hold."
+                advice = "Compare the order with the shop. Correct it if necessary and release its hold, or cancel it."
                 actions = [release, cancel, *actions]
         problem = conflict.description[0].upper() + conflict.description[1:]
         yield Item(

@@ -15,6 +15,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item
 from orderwright.domain.process.payments.amount_due import due_before_shipping
+from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.surplus import cancelled_surplus
@@ -84,7 +85,7 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
     advised = _first_step(problems[0].actions) if problems and not (main or has_failed_step) else None
     refund_is_main = not (main or has_problems or is_held)
     refunds = list(_refunds(order))
-    has_paid = bool(order.summary.captured or order.paid_at_checkout or view.placed.settled or view.returns.link)
+    has_paid = bool(order.balance.paid or view.placed.settled or view.returns.link)
     is_uncharged = is_unshipped and not (has_paid or refunds)
     return OrderActions(main, advised, others, refunds, refund_is_main, is_uncharged)
 
@@ -157,7 +158,7 @@ def _refunds(order: OrderDetail) -> Iterator[Button]:
                 f"Parcel {number} is lost, damaged or undeliverable",
                 {**target, "number": number},
             )
-    if refundable_amount(view) > 0:
+    if refundable_amount(view) > 0 or refund_limit(view) > 0:
         yield Button("refund_form", "Refund without a return", target)
 
 

@@ -8,7 +8,7 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order.events import CancelReason
+from orderwright.domain.order.events import CancelReason, SettledElsewhere
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
@@ -150,6 +150,7 @@ _EMAILS = {
     Template.PLACED: "order confirmation",
     Template.DELAYED: "delay notice",
     Template.REFUNDED: "refund notice",
+    Template.REPAID: "refund notice",
     Template.CANCELLED: "cancellation notice",
     Template.EDITED: "edit notice",
 }
@@ -217,9 +218,20 @@ def status(name: str) -> str:
     return _STATUSES.get(name) or spaced(name).lower()
 
 
+def means_of_payment(part: SettledElsewhere) -> str:
+    """Return the words that follow "paid", such as "by gift card"."""
+    return part.by if part.by == "elsewhere" else f"by {spaced(part.by)}"
+
+
 def payment_badge(order: OrderSummary) -> tuple[str, str]:
     """Return the label and color of the payment status. Nothing is pending once the order is closed."""
-    name = "voided" if order.outcome and order.payment == "none" else order.payment
+    if not (order.total or order.paid):
+        return "no charge", "gray"
+    name = order.payment
+    if name == "none" and order.paid >= order.total:  # it was paid elsewhere, and has not reached the payment step
+        name = "paid"
+    elif name == "none" and order.outcome:
+        name = "voided"
     return PAYMENTS[name], TONES.get(name, "gray")
 
 

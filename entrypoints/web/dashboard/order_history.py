@@ -30,7 +30,7 @@ from orderwright.domain.fulfillment.events import COLLECTED
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process import CommentAdded, OrderView
+from orderwright.domain.process import CommentAdded, MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
@@ -52,6 +52,7 @@ _CALL_EVENTS = (
     *(returns.ReturnLabelCallStarted, returns.ReturnLabelCallNotDone),
 )
 """The events whose summary quotes an idempotency key."""
+_CHARGE_EVENTS = (payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured)
 _EMAIL_SENT = "Email sent"
 
 
@@ -130,6 +131,10 @@ class _Story(Formatter):
                 return ""  # the customer does not place a replacement
             case payments.Captured() if event.reference in prepayments or not event.amount.amount:
                 return ""  # no money moves
+            case payments.Authorized(amount=Money(amount=0)):
+                return ""  # the provider was not asked
+            case MoneyOwedSettled() if self.view.process.shop.is_connector(event.by):
+                return ""  # the shop's refund has its own sentence, and without one no money moves
             case payments.RefundPromised() if returns.ReturnSettled in kinds:
                 return ""
             case parcels.CheckRequested(cause="removal" | "addition"):
@@ -289,6 +294,8 @@ def _describe(view: OrderView, entry: OrderEvent) -> tuple[str, str]:
         return title, f"by {event.by}"
     if isinstance(event, orders.HoldPlaced | orders.HoldReleased):
         return title, _describe_hold(event)
+    if isinstance(event, _CHARGE_EVENTS) and not event.amount.amount:
+        return "Nothing to charge", "no request to the payment provider"
     if isinstance(event, _CALL_EVENTS):
         return title, _describe_call(event)
     return title, "" if text == title.lower() else text

@@ -42,13 +42,14 @@ from orderwright.domain.process.attention.hold_descriptions import hold_label
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import due_before_shipping
-from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
+from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.refunds import refundable_amount, refundable_shipping, refundable_units
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
-from orderwright.entrypoints.web.dashboard.display_text import spaced, status
+from orderwright.entrypoints.web.dashboard.display_text import means_of_payment, spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_amount, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_history import tell_story, timeline
@@ -64,7 +65,7 @@ EXTERNAL_EVENTS = {
     "ExternalRefundFailed": "Failed refund",
 }
 _STATUSES = ("stage", "payment", "fulfillment", "risk", "cancel_reason")
-_AMOUNTS = ("total", "authorized", "voided", "captured", "refunded")
+_AMOUNTS = ("total", "authorized", "voided", "captured", "refunded", "paid", "returned")
 _COUNTS = ("units", "units_backordered", "units_cancelled", "units_shipped", "units_delivered")
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 
@@ -112,6 +113,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "amounts": _line_amounts(order),
         "breakdown": _edited_breakdown(order),
         "total": current_total(view),
+        "balance_rows": balance_rows(order),
         "payments": list(payment_records(order)),
         "tracking_url": queries.tracking_url(),
         "dead_letters": dead_letters,
@@ -138,11 +140,18 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "cancellable": form_lines(order, cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
-        "shipping": order.view.placed.shipping.amount,
+        "refund_limit": refund_limit(order.view),
+        "shipping": _unrefunded_shipping(order.view),
         "due": due_before_shipping(order.view),
         "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
+
+
+def _unrefunded_shipping(view: OrderView) -> int:
+    with suppress(CommandRefused):
+        return refundable_shipping(view)
+    return 0
 
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
@@ -226,14 +235,28 @@ def _edited_breakdown(order: OrderDetail) -> list[tuple[str, int]]:
     return rows
 
 
+def balance_rows(order: OrderDetail) -> list[tuple[str, int]]:
+    """Return (label, amount) for the authorization, and then for the amounts that add up to the net payment."""
+    balance = order.balance
+    rows = [
+        ("Approved", order.summary.authorized - order.paid_at_checkout),
+        ("Released", order.summary.voided),
+        ("Paid at checkout", order.paid_at_checkout),
+        ("Charged", balance.received - order.paid_at_checkout),
+        *((f"Paid {means_of_payment(part)}", part.amount) for part in balance.elsewhere),
+        ("Refunded", balance.refunded),
+        ("Repaid to the customer", balance.repaid),
+        ("Lost in disputes", balance.lost),
+    ]
+    return [(label, amount) for label, amount in rows if amount]
+
+
 def payment_records(order: OrderDetail) -> Iterator[tuple[str, str, int]]:
-    """Yield (label, state, amount) for each second payment, refund, dispute and payment made outside Orderwright."""
+    """Yield (label, state, amount) for each second payment, refund, dispute and change made at the provider."""
     view = order.view
     for event in order.events:
         if label := EXTERNAL_EVENTS.get(event.type):
             yield label, "at provider", event.recorded.event.amount.amount
-    for part in view.order.placed.settled if view.order.placed else ():
-        yield f"Paid by {spaced(part.by)}", "", part.amount
     for number, state, amount in second_payments(view):
         yield f"Payment for edit {number}", state, amount.amount
     for number, refund in sorted(view.payment.refunds.items()):

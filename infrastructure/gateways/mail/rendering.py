@@ -143,6 +143,7 @@ class EmailRenderer:
     ) -> RenderedEmail:
         brand = self._brand
         fee = details.return_fee
+        outside = details.outside_refund
         values = {
             **values,
             "email": name,
@@ -155,6 +156,8 @@ class EmailRenderer:
             "money": lambda minor_units: amount(minor_units, details.currency, locale_),
             "one_line": template_context.one_line,
             "return_fee": amount(fee.amount, fee.currency, locale_) if fee else "",
+            "outside_refund": amount(outside.amount, outside.currency, locale_) if outside else "",
+            "refunds_difference": details.refunds_difference,
             "includes_approval": details.approval == "is_unsent",
         }
         text = self._branded.get_template("email.txt").render(values)

@@ -5,9 +5,11 @@ For each batch of events, these two projections load the affected rows, update t
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import starmap
 from operator import attrgetter
 from typing import TypeVar, get_args
 
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
@@ -17,10 +19,12 @@ from orderwright.application.projections.query_interface import DeliveryRow
 from orderwright.application.projections.stock_levels import StockLevel, StockRows
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
+from orderwright.domain.process import OrderView
 from orderwright.domain.stock import StockEvent
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.projections.backorder_queue import BLOCKS, QUEUE, update_queues
+from orderwright.infrastructure.postgres.projections.order_histories import read_histories
 from orderwright.infrastructure.postgres.projections.order_problems import Attention
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
 from orderwright.infrastructure.postgres.queries import load
@@ -48,17 +52,21 @@ class OrderSummaries(Projection):
             "integer",
         )
         | {"parcel_details": "jsonb", "placed_at": "timestamptz", "updated_at": "timestamptz"}
-        | {"placed_position": "bigint", "position": "bigint", "last_event": "text"},
+        | {"placed_position": "bigint", "position": "bigint", "last_event": "text"}
+        | {"paid": "bigint", "returned": "bigint", "payment_phase": "text"},
         key=["order_id"],
     )
     counts = Table("pipeline_counts_v1", {"stage": "text", "orders": "bigint"}, key=["stage"])
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
+        def load_views(order_ids: list[str]) -> Iterable[OrderView]:
+            return starmap(view_of, read_histories(store, order_ids, up_to=events[-1].position))
+
         new_ids = {event.subject for event in events if event.kind is OrderPlaced}
         existing_ids = {event.subject for event in events} - new_ids
         rows = self.read(store, existing_ids) if existing_ids else {}
         before = Counter(row.stage for row in rows.values())
-        changed = order_summary.project(rows, events).values()
+        changed = order_summary.project(rows, events, load_views).values()
         self._save(store, changed, new_ids)
         self._count(store, before, Counter(row.stage for row in changed))
 

@@ -1,13 +1,12 @@
 """Maintains the read model that lists each order's unresolved problems, so that an operator can review them."""
 
-from collections import defaultdict
 from collections.abc import Sequence
 
 from msgspec import to_builtins
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.ports.store import Meta, RecordedEvent
-from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_problems import (
     ROUTINE_BY_CONTENT,
     dated_items,
@@ -16,12 +15,10 @@ from orderwright.application.projections.order_problems import (
 )
 from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.domain.streams import ORDER_CATEGORIES
+from orderwright.infrastructure.postgres.projections.order_histories import ORDERS_PER_READ, read_histories
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.serialization import codec
 
 _SQL = load("attention")
-_ORDERS_PER_READ = 500
-_NO_META = Meta(command_id="")
 
 
 class Attention(Projection):
@@ -45,15 +42,11 @@ class Attention(Projection):
         watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": changed})}
         new = {event.subject for event in events if not is_routine(event)} - watched
         store.insert(self.watched, [(order_id,) for order_id in new])
-        for order_ids in batches(sorted(watched | new), _ORDERS_PER_READ):
+        for order_ids in batches(sorted(watched | new), ORDERS_PER_READ):
             self._refresh(store, order_ids, up_to=events[-1].position)
 
     def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
-        histories: dict[str, list[RecordedEvent]] = {}
-        while order_ids:
-            found = self._read(store, order_ids, up_to=up_to)
-            histories |= found
-            order_ids = sorted(set[str]().union(*map(linked_orders, found.values())) - histories.keys())
+        histories = _with_linked_orders(store, order_ids, up_to=up_to)
         rows = []
         for order_id, history in histories.items():
             for item, since in dated_items(order_id, histories):
@@ -63,15 +56,12 @@ class Attention(Projection):
         store.execute(_SQL["clear"], {"orders": list(histories)}, prepare=False)
         store.insert(self.items, rows)
 
-    def _read(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> dict[str, list[RecordedEvent]]:
-        arguments = {"orders": order_ids, "up_to": up_to}
-        histories, streams = defaultdict[str, list[RecordedEvent]](list), StreamNameCache()
-        stored = store.execute(_SQL["histories"], arguments, binary=True)
-        for position, stream, version, name, schema, data, at in stored:
-            event = codec.decode(name, schema, data)
-            histories[streams[stream][1]].append(
-                RecordedEvent(
-                    position=position, stream=stream, version=version, event=event, meta=_NO_META, recorded_at=at
-                )
-            )
-        return histories
+
+def _with_linked_orders(store: SqlRowStore, order_ids: list[str], *, up_to: int) -> dict[str, list[RecordedEvent]]:
+    """Return the histories of these orders and of all orders that are linked to them."""
+    histories: dict[str, list[RecordedEvent]] = {}
+    while order_ids:
+        found = dict(read_histories(store, order_ids, up_to=up_to))
+        histories |= found
+        order_ids = sorted(set[str]().union(*map(linked_orders, found.values())) - histories.keys())
+    return histories

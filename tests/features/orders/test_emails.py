@@ -5,6 +5,9 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.domain.process.core.order_view import extend
+from orderwright.domain.process.scheduling import desired_jobs
+from orderwright.infrastructure.serialization import codec
 from tests.kit.emails import html_of, mail_server_of, text_of
 from tests.kit.shop.bundles import SET
 from tests.kit.shop.shop import Shop
@@ -117,3 +120,47 @@ def test_an_email_embeds_the_logo_only_if_mail_clients_can_show_it(shop, tmp_pat
     assert [f'src="cid:{image["Content-ID"].strip("<>")}"' in html for image in images] == [True] * is_shown
     assert ("<img" in html, "Linden" in html, "#0f766e" in html) == (is_shown, True, True)
     assert not list(email.iter_attachments())
+
+
+def repay(shop):
+    [item] = shop.items()
+    shop.do(c.SettleMoneyOwed("o1", item=item, note="paid back"))
+
+
+def test_a_return_of_an_order_paid_elsewhere_gets_one_email_when_staff_record_the_repayment(shop, inbox):
+    shop.order(CUPS, email=EMAIL, settled=[{"by": "PayPal", "amount": 1390}])
+    shop.ship()
+    shop.take_back("o1", {1: 3}, fee=100)
+    assert texts(inbox, "Your refund") == []
+    repay(shop)
+    [email] = texts(inbox, "Your refund")
+    assert "We have refunded €9.00 for these items:\n\n- 3 x Blue cup" in email
+    assert "a return fee of €1.00" in email
+
+
+@pytest.mark.parametrize(("language", "parts"), [("en", ("€5.90", "another €4.10")), ("de", ("5,90", "Weitere 4,10"))])
+def test_a_refund_email_names_the_part_that_goes_back_to_a_gift_card(shop, inbox, language, parts):
+    shop.order(CUPS, email=EMAIL, language=language, settled=[{"by": "gift_card", "amount": 800}])
+    shop.ship()
+    shop.take_back("o1", {1: 3})
+    assert all(part in text_of(inbox[-1]) for part in parts)
+
+
+def test_a_repayment_that_an_earlier_release_recorded_gets_no_email(shop, inbox):
+    shop.order(CUPS, email=EMAIL, settled=[{"by": "PayPal", "amount": 1390}])
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    stored = b"""{"debt": "outside", "amount": {"amount": 334, "currency": "EUR"}, "by": "staff", "note": "",
+        "at": "2026-01-01T00:00:00Z"}"""
+    view = extend(shop.view("o1"), "process-o1", [codec.decode("MoneyOwedSettled", 1, stored)])
+    assert desired_jobs(view, shop.policy) == desired_jobs(shop.view("o1"), shop.policy)
+
+
+@pytest.mark.parametrize("command", [c.CancelOrder("o1", lines={1: 1}), c.EditOrder("o1", remove={1: 1}, notify=True)])
+@pytest.mark.parametrize(("paid", "is_mentioned"), [(1390, True), (500, False)])
+def test_an_email_about_removed_units_mentions_a_refund_only_if_they_were_paid(
+    shop, inbox, command, paid, is_mentioned
+):
+    shop.order(CUPS, email=EMAIL, settled=[{"by": "gift_card", "amount": paid}])
+    shop.do(command)
+    [email] = texts(inbox, "has been")
+    assert ("We are refunding what you have paid beyond the new total." in email) == is_mentioned

@@ -5,8 +5,14 @@ from datetime import timedelta
 
 import pytest
 
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.projections.envelope import from_recorded
+from orderwright.application.projections.order_summary import project
 from orderwright.commands import CancelOrder, ChangeAddress, ReleaseOrder, SettleMoneyOwed
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.attention_item import ActionName
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.shops.attention import conflict_items
 from orderwright.domain.values import Address
 from orderwright.imports import from_woocommerce
 from tests.kit.shop.connected import STAFF
@@ -134,6 +140,56 @@ def test_a_refund_that_names_no_goods_holds_the_order(connect):
     shop.settle()
     assert shop.problems() == ["EUR 4.99 was refunded in the shop, but the refund does not say for which goods"]
     assert shop.view(order).order.holds
+
+
+def summary_after_each_event(shop, order):
+    """Return the order's summary, after checking that its amounts followed the balance at every event."""
+    order_id = shop.view(order).order_id
+    events = sorted(shop.runtime.storage.store().read_orders([order_id]), key=lambda recorded: recorded.position)
+    rows = {}
+    for count, event in enumerate(events, start=1):
+        view = view_of(order_id, events[:count])
+        row = project(rows, [from_recorded(event)], lambda _, view=view: [view])[order_id]
+        assert (row.paid, row.returned) == (balance(view).paid, balance(view).returned)
+    return rows[order_id]
+
+
+@pytest.mark.parametrize("settings", [STAFF, {}], ids=["unshipped", "shipped"])
+def test_the_payment_status_follows_the_refunds_in_the_shop(connect, settings):
+    shop = connect(settings=settings)
+    order = shop.order()
+    total = shop.view(order).placed.total.amount
+    assert summary_after_each_event(shop, order).payment == "paid"
+    shop.fake.refund(order, amount=100)
+    shop.settle()
+    assert summary_after_each_event(shop, order).payment == "partially_refunded"
+    shop.fake.refund(order, amount=total - 100)
+    shop.settle()
+    if shop.view(order).order.holds:  # Shopify still expects the goods of a refunded order
+        shop.fake.cancel(order)
+    shop.settle()
+    summary = summary_after_each_event(shop, order)
+    assert summary.payment == "refunded"
+    assert summary.paid == summary.returned == total
+
+
+@pytest.mark.parametrize(("sender", "emails"), [("orderwright", 1), ("shop", 0)])
+def test_a_refund_of_cancelled_units_gets_an_email_unless_the_shop_sends_them(connect, sender, emails):
+    shop = connect(settings=STAFF, emails=sender)
+    order = shop.order({"CUP": 2})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    assert shop.emails().count("refunded") == emails
+
+
+def test_the_advice_releases_first_until_the_refunds_reach_the_price_of_a_unit(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 2})  # EUR 9.95 each
+    for _ in range(2):
+        shop.fake.refund(order, amount=500)
+        shop.settle()
+    first_actions = [item.actions[0].name for item in conflict_items(shop.view(order))]
+    assert first_actions == [ActionName.RELEASE_HOLD, ActionName.CANCEL_ORDER]
 
 
 def test_a_shipment_in_the_shop_ships_a_staff_parcel_and_holds_any_other_order(connect):

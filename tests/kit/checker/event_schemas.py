@@ -507,6 +507,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     },
     "EditRequested": {**SHAPES["EditRequested"], "paid_by_note?": "text or encrypted"},
     "CustomStepSignaled": {**SHAPES["CustomStepSignaled"], "awaits_undo?": "flag"},
+    "MoneyOwedSettled": {**SHAPES["MoneyOwedSettled"], "notify?": "flag"},
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {

@@ -9,8 +9,9 @@ from typing import Any
 from tests.kit.checker.bundles import ordered_lines
 from tests.kit.checker.event_log import NON_ORDER_CATEGORIES
 from tests.kit.checker.evidence import Event, Evidence, MissingEvidence, Row
+from tests.kit.checker.payment_status import payment_columns
 from tests.kit.checker.reference_model import OrderModel, fold, fold_stock
-from tests.kit.checker.stages import fulfillment_status, payment_status, stage
+from tests.kit.checker.stages import fulfillment_status, stage
 from tests.kit.checker.verdict import Findings
 
 Rows = Mapping[tuple[Any, ...], Row]
@@ -84,7 +85,9 @@ def _order_summaries(evidence: Evidence, events: list[Event]) -> Findings:
         if event.order_id and event.category not in NON_ORDER_CATEGORIES:
             by_order.setdefault(event.order_id, []).append(event)
     models = [fold(order_id, order_events) for order_id, order_events in by_order.items()]
-    expected = {(model.order_id,): _summary(model) for model in models}
+    expected = {
+        (model.order_id,): _summary(model) | payment_columns(model, by_order[model.order_id]) for model in models
+    }
     yield from _compare("order_summary", _indexed(evidence.rows("order_summary_v1"), "order_id"), expected)
     counted = {(row["stage"],): {"orders": row["orders"]} for row in evidence.rows("pipeline_counts_v1")}
     stages = Counter(stage(model) for model in models)
@@ -101,7 +104,6 @@ def _summary(model: OrderModel) -> Row:
         "customer_id": placed.get("customer") or placed["customer_id"],
         "country": placed.get("country") or placed["ship_to"]["country"],
         "currency": placed["total"]["currency"],
-        "payment": payment_status(model),
         "fulfillment": fulfillment_status(model),
         "holds": model.holds,
         "stage": stage(model),

@@ -1,24 +1,6 @@
-"""Derive an order's expected payment status, fulfillment status and pipeline stage from the reference model."""
+"""Derive an order's expected fulfillment status and pipeline stage from the reference model."""
 
 from tests.kit.checker.reference_model import OrderModel
-
-
-def payment_status(model: OrderModel) -> str:
-    captured = sum(model.captured.values())
-    # Until the order's own payment is used, a refund can only return that of an edit.
-    is_refunded = model.refunded and (model.captured or model.voided or model.outcome or not model.surcharges)
-    if model.authorized is None and not is_refunded:
-        return "voided" if model.has_void else "none"
-    parcels = model.parcels.values()
-    for status in ("unpaid", "written_off"):
-        if any(parcel.money == status for parcel in parcels):
-            return status
-    if is_refunded:
-        return "refunded" if model.refunded >= captured + sum(model.surcharges.values()) else "partially_refunded"
-    elsewhere = sum(parcel.settled or 0 for parcel in parcels)
-    if not model.captured and not elsewhere:
-        return "voided" if model.voided else "authorized"
-    return "paid" if captured + elsewhere >= model.authorized - model.voided else "partially_paid"
 
 
 def fulfillment_status(model: OrderModel) -> str:

@@ -16,6 +16,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.order import CancelReason, LinesCancelled
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.domain.values import Money, Units
 from tests.kit.event_histories import START, HistoryGenerator, envelopes, generate_history
@@ -28,7 +29,7 @@ def order_envelopes(generator: HistoryGenerator) -> list[EventEnvelope]:
 
 
 def fold(generator: HistoryGenerator) -> dict[str, OrderSummary]:
-    return dict(order_summary.project({}, order_envelopes(generator)))
+    return dict(order_summary.project({}, order_envelopes(generator), lambda ids: map(generator.views.get, ids)))
 
 
 def single_order(quantities: list[int]) -> HistoryGenerator:
@@ -46,9 +47,12 @@ def row_after(generator: HistoryGenerator, *changes: tuple[str, Any]) -> OrderSu
 @given(HISTORIES, st.randoms(use_true_random=False))
 def test_rows_do_not_depend_on_batch_size(generator: HistoryGenerator, random: Random) -> None:
     history, rows = order_envelopes(generator), dict[str, OrderSummary]()
+    views = {order_id: OrderView(order_id=order_id) for order_id in generator.views}
     while history:
         size = random.randint(1, 40)
-        rows.update(order_summary.project(rows, history[:size]))
+        for envelope in history[:size]:
+            views[envelope.subject] = extend(views[envelope.subject], envelope.stream, [envelope.event])
+        rows.update(order_summary.project(rows, history[:size], lambda ids: map(views.get, ids)))
         history = history[size:]
     assert rows == fold(generator)
 
@@ -102,13 +106,15 @@ def test_money_captured_in_part_makes_the_order_partially_paid() -> None:
 
 
 def test_capturing_all_that_was_authorized_pays_the_order() -> None:
-    row = row_after(single_order([2]), authorized(1000), captured(400, part=1), captured(600, part=2))
+    row = row_after(single_order([2]), authorized(2488), captured(1489, part=1), captured(999, part=2))
     assert row.payment == "paid"
 
 
-def test_voiding_what_was_not_captured_leaves_the_order_paid() -> None:
-    row = row_after(single_order([2]), authorized(1000), captured(400, part=1), voided(600))
-    assert row.payment == "paid"
+def test_voiding_what_was_not_captured_leaves_the_order_paid_once_the_other_goods_are_cancelled() -> None:
+    generator = single_order([2])
+    row_after(generator, authorized(2488), *parcel(1, 1), label(1), hand_over(1), captured(1489, part=1))
+    assert row_after(generator, voided(999)).payment == "partially_paid"
+    assert row_after(generator, cancelled(1)).payment == "paid"
 
 
 def test_voiding_everything_leaves_the_order_voided() -> None:
@@ -118,8 +124,10 @@ def test_voiding_everything_leaves_the_order_voided() -> None:
 def test_reauthorization_voids_the_previous_remainder() -> None:
     waited = row_after(single_order([2]), authorized(1000), authorized(1000))
     assert (waited.payment, waited.voided) == ("authorized", 1000)
-    sent = row_after(single_order([2]), authorized(1000), captured(400, part=1), authorized(600), captured(600, part=2))
-    assert (sent.payment, sent.captured, sent.voided) == ("paid", 1000, 600)
+    sent = row_after(
+        single_order([2]), authorized(2488), captured(1489, part=1), authorized(999), captured(999, part=2)
+    )
+    assert (sent.payment, sent.captured, sent.voided) == ("paid", 2488, 999)
 
 
 def test_stage_follows_the_least_advanced_parcel() -> None:

@@ -8,27 +8,18 @@ from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.returns import ReturnEvent
 
 IGNORED = {
-    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
-    *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
-    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
+    *("AttentionDismissed", "OutsideRefundApproved", "ShopChangeDetected", "ParcelReported", "ShopConflictDetected"),
+    *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
-    *(
-        "CaptureStarted",
-        "VoidStarted",
-        "VoidFailed",
-        "Disputed",
-        "DisputeDecided",
-        "FraudAlertOpened",
-        "FraudAlertClosed",
-    ),
-    *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),
+    *("CaptureStarted", "VoidStarted", "VoidFailed", "FraudAlertOpened", "FraudAlertClosed"),
+    *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
     *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
-    *("CallNotDone", "OperationNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),
+    *("CallNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),
 }
 
 

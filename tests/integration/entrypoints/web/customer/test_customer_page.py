@@ -158,6 +158,15 @@ def test_every_invalid_link_gives_the_same_404(site):
     assert "Refund in progress €1.00" in second.get()
 
 
+def test_the_refund_of_a_cancelled_order_that_was_paid_elsewhere_is_in_progress_until_staff_record_it(site):
+    visitor = site.submit("A-1", run=False, settled=[{"by": "PayPal", "amount": 1500}])
+    site.do(c.CancelOrder("A-1"))
+    assert "Refund in progress €15.00" in visitor.get()
+    site.do(c.SettleMoneyOwed("A-1", item="outside-1500", note="refunded in PayPal"))
+    assert "Refunded €15.00" in visitor.get()
+    assert "Refund in progress" not in visitor.get()
+
+
 def test_the_postal_code_guards_the_address_and_the_actions(site):
     visitor, other = site.submit("A-1"), site.submit("A-2")
     assert "Hidden Lane" not in visitor.get() + visitor.unlock("SW1A 1AB")

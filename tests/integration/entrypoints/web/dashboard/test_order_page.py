@@ -40,9 +40,11 @@ MACHINERY = re.compile(
 MANY_ORDERS = """
 INSERT INTO order_summary_v1 (order_id, customer_id, country, currency, payment, fulfillment, holds, stage, outcome,
     cancelling, failed_steps, total, authorized, captured, voided, lines, units, units_cancelled, units_backordered,
-    units_shipped, units_delivered, parcels, parcel_details, placed_at, updated_at, placed_position, position, last_event)
+    units_shipped, units_delivered, parcels, parcel_details, placed_at, updated_at, placed_position, position, last_event,
+    paid, returned, payment_phase)
 SELECT 'o' || n, 'c', 'DE', 'EUR', payment, fulfillment, '{}', stage, CASE stage WHEN 'closed' THEN 'delivered' END,
-    false, '{}', 1, 1, 1, 0, 1, 1, 0, (stage = 'backordered')::int, 0, 0, 0, '[]', now(), now(), n, n, 'OrderPlaced'
+    false, '{}', 1, 1, 1, 0, 1, 1, 0, (stage = 'backordered')::int, 0, 0, 0, '[]', now(), now(), n, n, 'OrderPlaced',
+    1, 0, 'charging'
 FROM generate_series(1, %(orders)s) AS n
 JOIN (VALUES
     (0, 0.001, 'authorized', 'backordered', 'backordered'), (0.001, 0.002, 'authorized', 'unfulfilled', 'held'),
@@ -307,3 +309,20 @@ def rows_read(plan):
     """Count the rows of the order list's table that a plan read, including those that it discarded."""
     own = (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) * plan["Actual Loops"]
     return own * (plan.get("Relation Name") == "order_summary_v1") + sum(map(rows_read, plan.get("Plans", ())))
+
+
+def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monkeypatch):
+    staff.order("o1", CUP, settled=[{"by": "PayPal", "amount": 2499}])
+    assert "Paid by PayPal €24.99 Net paid €24.99" in text(staff.html())
+    staff.do(c.CancelOrder("o1", lines={1: 1}))
+    assert "Net paid €24.99 Owed to the customer €10.00" in text(staff.html())
+    staff.do(c.SettleMoneyOwed("o1", item="outside-1000", note="refunded in PayPal"))
+    page = text(staff.browser.get("/order/o1").text)
+    assert "Paid by PayPal €24.99 Repaid to the customer €10.00 Net paid €14.99" in page
+    assert "partly refunded to ship" in page
+    assert "€0.00" not in page
+    assert "partly refunded" in staff.rows("/orders?payment=partially_refunded")[0]
+
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    shown = CliRunner().invoke(app, ["orders", "show", "o1", "-o", "table"]).stdout
+    assert re.search(r"BALANCE\s.*\sEUR 24.99 +EUR 24.99 +EUR 10.00 +EUR 0.00 +EUR 0.00", shown, re.DOTALL)

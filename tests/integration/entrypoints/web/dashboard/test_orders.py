@@ -350,6 +350,22 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     assert "Net paid €39.99 Charge at provider €44.99 Refund at provider €5.00" in page
 
 
+def test_an_amount_and_the_shipping_of_a_prepaid_order_can_be_refunded_before_it_ships(shop, admin):
+    shop.place("o1")
+    now, total = shop.store.now(), Money(amount=4499, currency="EUR")
+    prepaid = Authorized(key="o1:authorize:1", reference="pi_1", taken="pi_1", amount=total, expires_at=now, at=now)
+    stored = [("payment-o1", prepaid)]
+    shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
+    form = admin.page("/refund/o1").text
+    assert "An amount, up to €44.99" in form
+    assert "Everything" not in form
+    admin.follow(admin.submit("/order/o1", "/refund/", scope="amount", amount_major="5.00"))
+    page = admin.follow(admin.submit("/order/o1", "/refund/", scope="lines", shipping="on"))
+    assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [500, 499]
+    assert "Not yet refunded €9.99" in " ".join(page.split())
+    assert "Shipping" not in admin.page("/refund/o1").text
+
+
 def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
     shop.place("o1")
     now, total = shop.store.now(), Money(amount=4499, currency="EUR")

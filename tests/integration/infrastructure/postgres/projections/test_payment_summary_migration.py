@@ -1,4 +1,4 @@
-"""Tests the migration that corrects order summaries for payments with a second authorization or a rejected capture."""
+"""Tests the migrations that correct the payments in existing order summaries."""
 
 import psycopg
 import pytest
@@ -35,3 +35,19 @@ def test_migration_corrects_stored_payment_summaries(database: str, configured: 
         assert connection.execute(ROW).fetchone() != expected
         connection.execute(MIGRATION.read_bytes())
         assert connection.execute(ROW).fetchone() == expected
+
+
+def test_the_projector_recomputes_every_summary_after_the_balance_columns_are_added(database: str) -> None:
+    shop = make_shop()
+    place(shop)
+    shop.run_until_idle()
+    store_events(database, shop.appended)
+    catch_up(database)
+    rows = "SELECT s.*, c.orders FROM order_summary_v1 s JOIN pipeline_counts_v1 c USING (stage)"
+    with psycopg.connect(database, autocommit=True) as connection:
+        [expected] = connection.execute(rows).fetchall()
+        connection.execute("ALTER TABLE order_summary_v1 DROP paid, DROP returned, DROP payment_phase")
+        connection.execute(WRITE_LEGACY_VALUES)
+        connection.execute(next((ROOT / "migrations").glob("*_order_summary_balance.sql")).read_bytes())
+        catch_up(database)
+        assert connection.execute(rows).fetchall() == [expected]

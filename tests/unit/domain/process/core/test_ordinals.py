@@ -68,6 +68,7 @@ def test_the_public_template_numbers_never_change():
         "PAYMENT_DECLINED": 1_000,
         "CANCELLED": 2_000,
         "REFUNDED": 3_000_000,
+        "REPAID": 3_500_000,
         "RETURN": 4_000_000,
         "EDITED": 100_000_000,
     }

@@ -1,0 +1,16 @@
+-- The payment status now follows the order's balance, which includes prepayments and money outside the gateway. Only the
+-- projector can compute a balance, so it rebuilds the `order_summary` read model. Older projectors must not do that.
+
+SELECT end_older_processes();
+
+LOCK TABLE checkpoints IN EXCLUSIVE MODE; -- waits for a projector's transaction
+
+TRUNCATE order_summary_v1, pipeline_counts_v1;
+
+-- The columns have no defaults, so an older projector that still has its lease in etcd cannot insert a row.
+ALTER TABLE order_summary_v1
+    ADD COLUMN paid bigint NOT NULL,
+    ADD COLUMN returned bigint NOT NULL,
+    ADD COLUMN payment_phase text NOT NULL;
+
+UPDATE checkpoints SET position = 0 WHERE model = 'order_summary' AND position IS NOT NULL;

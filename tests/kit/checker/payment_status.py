@@ -1,0 +1,81 @@
+"""Derive what a customer has paid and got back, and the order's expected payment status, from raw events."""
+
+from tests.kit.checker.evidence import Event, Row
+from tests.kit.checker.reference_model import OrderModel
+
+
+def payment_columns(model: OrderModel, events: list[Event]) -> Row:
+    paid, returned = _paid(model, events), _returned(model, events)
+    return {"paid": paid, "returned": returned, "payment": _status(model, events, paid, returned)}
+
+
+def _own(events: list[Event], kind: str) -> list[Row]:
+    """Return the data of the events of one type, except those of the payments for edits."""
+    return [event.data for event in events if event.type == kind and not event.surcharge]
+
+
+def _total(rows: list[Row]) -> int:
+    return sum(row["amount"]["amount"] for row in rows)
+
+
+def _paid(model: OrderModel, events: list[Event]) -> int:
+    prepayments = {row["taken"]: row for row in _own(events, "Authorized") if row.get("taken")}
+    charges = [row for row in _own(events, "Captured") if row["reference"] not in prepayments]
+    paid = _total([*prepayments.values(), *charges, *_own(events, "CapturedExternally")])
+    paid += _total([row for row in _own(events, "ParcelSettled") if row["how"] == "elsewhere"])
+    reads = _own(events, "ShopOrderRead")
+    if not (reads and reads[-1].get("is_unpaid")):
+        # A debt that the connector settled without a refund was never paid.
+        by_connector = [row for row in _own(events, "MoneyOwedSettled") if row["by"].startswith("shop:")]
+        never_paid = max(0, _total(by_connector) - reads[-1].get("explained", 0)) if reads else 0
+        paid += max(0, sum(part["amount"] for part in model.placed.get("settled", [])) - never_paid)
+    return paid + sum(model.surcharges.values())
+
+
+def _returned(model: OrderModel, events: list[Event]) -> int:
+    last_events = {
+        (event.data["number"], event.data["fulfillment_id"]): event.type
+        for event in events
+        if event.type in {"RefundPending", "Refunded", "RefundRefused", "RefundBounced", "RefundSettled"}
+    }
+    pending = sum(model.refunds[share].amount for share, kind in last_events.items() if kind == "RefundPending")
+    disputes = {row["reference"]: row for row in _own(events, "Disputed")}
+    latest = {event.data["reference"]: event.data for event in events if event.type in {"Disputed", "DisputeDecided"}}
+    lost = _total([disputes[name] for name, row in latest.items() if row.get("lost") and not row.get("refund")])
+    return model.refunded + pending + lost + _repaid(events)
+
+
+def _repaid(events: list[Event]) -> int:
+    settlements, reads = _own(events, "MoneyOwedSettled"), _own(events, "ShopOrderRead")
+    if not reads:
+        return _total(settlements)
+    if reads[-1].get("is_unpaid"):
+        return 0
+    explained = reads[-1].get("explained", 0)
+    by_shop = max(explained, _total(_own(events, "ShopRefundRecorded")) - reads[-1].get("surplus", 0))
+    by_staff = _total([row for row in settlements if not row["by"].startswith("shop:")])
+    return by_shop + max(0, min(by_staff, _total(settlements) - explained))  # staff may record the shop's refund too
+
+
+def _status(model: OrderModel, events: list[Event], paid: int, returned: int) -> str:
+    parcels = model.parcels.values()
+    for status in ("unpaid", "written_off"):
+        if any(parcel.money == status for parcel in parcels):
+            return status
+    authorizations = _own(events, "Authorized")
+    in_advance = [bool(row.get("taken") or not row["amount"]["amount"]) for row in authorizations]
+    settled = sum(parcel.settled or 0 for parcel in parcels)
+    is_used = any(in_advance) or model.captured or settled
+    is_released = model.voided == model.authorized if authorizations else model.has_void
+    # Until the order's own payment is used, the refund of an edit's payment does not change the status.
+    ignored = 0 if is_used or is_released or model.outcome else sum(model.surcharges.values())
+    if paid and returned > ignored:
+        return "refunded" if returned >= paid else "partially_refunded"
+    if not is_used:
+        return "voided" if is_released else "authorized" if authorizations else "none"
+    if paid >= model.placed["total"]["amount"]:
+        return "paid"
+    if any(in_advance[-1:]):
+        return "paid" if paid else "voided" if model.outcome == "cancelled" else "authorized"
+    is_open = sum(model.captured.values()) + settled < (model.authorized or 0) - model.voided
+    return "partially_paid" if is_open or model.ordered - model.cancelled - model.shipped() else "paid"
