@@ -406,7 +406,9 @@ def refundable_for_shipped(view: OrderView) -> int:
     gateway = gateway_account(view)
     value = values.value_not_cancelled(view).amount
     in_advance = value - values.value_paid(view).amount - to_charge(view, value)
-    in_advance += min(0, surplus_funds(view, gateway, value))  # it has gone back at the provider
+    # A refund at the provider takes the unused part of a prepayment first.
+    at_provider = min(payment.prepaid_remainder(), payment.refunded_externally_on(payment.reference or ""))
+    in_advance -= min(at_provider, max(0, -surplus_funds(view, gateway, value)))
     early = [refund for refund in payment.refunds.values() if refund.precedes_captures and refund.is_by_amount()]
     in_advance -= sum(refund.reduction() for refund in early)  # such a refund was not for the shipped goods
     reserved = max(0, in_advance) + max(_automatic_refund(view, gateway, value), _paid_for_pending_edit(view))
