@@ -293,7 +293,8 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
     has_unused_money = view.order.cancelled or view.order.edits or payment.prepayment_id in payment.captured
     if not (values.has_credit(view) or (payment.prepayment_id and has_unused_money)):
         return
-    if payment.has_open_dispute() or view.order.editing or awaits_recovery(view):
+    edit_may_use_it = view.order.editing and (view.has_unshipped_goods() or _paid_for_pending_edit(view))
+    if payment.has_open_dispute() or edit_may_use_it or awaits_recovery(view):
         return
     value = values.value_not_cancelled(view)
     due = _automatic_refund(view, gateway_account(view), value.amount)

@@ -245,6 +245,15 @@ def test_the_authorization_pays_for_goods_that_are_added_after_the_credit_was_re
     assert finish(shop) == 6490 + 5000
 
 
+def test_a_cancelled_order_is_refunded_while_an_edit_waits_for_its_payment(shop):
+    submit(shop)
+    unpaid = shop.stripe.post("payment_intents", {"amount": 700, "currency": "eur"})["id"]
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=unpaid))
+    shop.do(c.CancelOrder("o1"))
+    assert shop.view("o1").order.editing
+    assert refunds(shop) == [TOTAL]
+
+
 def test_a_refund_avoids_the_payment_that_was_lost_in_a_dispute(shop):
     first = submit(shop)
     second = shop.token("prepaid", 2000)
