@@ -257,7 +257,7 @@ def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Con
             yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
-    if due_before_shipping(view):
+    if view.payment.declined and due_before_shipping(view):  # the deadline would cancel goods that may be paid
         yield (
             "the customer may have paid another way after the backup; if so, record that payment again and repeat the "
             "recovery before you release the order"

@@ -13,6 +13,7 @@ from orderwright.domain.outside import INVOICE_NOT_READABLE, PaymentDeclined
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Condition, Kind
+from orderwright.domain.process.orders import cancel_and_close
 from orderwright.domain.process.payments.balance import balance
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.emails import html_of, mail_server_of, text_of
@@ -192,6 +193,16 @@ def test_the_hold_ends_once_a_gift_card_covers_the_remaining_goods(shop, change)
     shop.ship()
     assert paid_back(shop) == 2000 - 666 - 499
     assert shop.violations() == []
+
+
+def test_the_deadline_releases_a_hold_that_an_earlier_release_kept_with_nothing_due(shop, monkeypatch):
+    declined_at_once(shop, settled=(SettledElsewhere(by="Gift card", amount=2000),))
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(cancel_and_close, "release_if_nothing_due", lambda _view, _now: ())
+        shop.do(c.CancelOrder("o1", lines={2: 1}))
+    assert shop.holds() == ["AWAITING_PAYMENT"]
+    shop.advance(days=4)
+    assert shop.parcels() == [("north", {1: 3})]
 
 
 @pytest.mark.parametrize("capture_method", ["automatic", "manual"])

@@ -94,6 +94,9 @@ def test_the_payment_of_another_order_is_explained_and_not_released(shop, monkey
     assert status
     assert status.at == shop.store.now() + shop.policy.payment_answer
     assert "belongs to another order" in status.message
-    assert f"another order; unshipped units will be cancelled at {format_time(status.at)}" in item.problem
+    assert (
+        f"another order, and EUR 44.99 is due; unshipped units will be cancelled at {format_time(status.at)}"
+        in item.problem
+    )
     assert item.command == "orderwright orders change o1 --payment-token-file FILE"
     assert effect(shop, CancelOrder) == "reduce the total by EUR 44.99"
