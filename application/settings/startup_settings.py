@@ -503,6 +503,13 @@ class Settings(BaseModel):
     consolidation_window_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
         0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
     )
+    reserve_paid_preorders: bool = Field(
+        default=False,
+        description="reserve the stock of a paid preorder from its order date instead of its release date",
+    )
+    refund_shipping_on_full_return: bool = Field(
+        default=False, description="in the dashboard, preselect the refund of shipping when all goods are returned"
+    )
     return_window_days: Annotated[int, Field(ge=0, le=36_500), IN_DAYS] = Field(
         30, description="days after delivery in which goods can be returned"
     )

@@ -13,7 +13,7 @@ from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.returns import eligibility
+from orderwright.domain.process.returns import eligibility, order_charges
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
@@ -55,7 +55,6 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
     runtime, handler = context.runtime, context.runtime.handler()
     order = with_names(context, context.order(order_id))
     view, window = order.view, handler.policy.return_window
-    paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
     unbilled = name == "create_return" and _is_unbilled(context.request, view)
     quantities = eligibility.unbilled_units(view) if unbilled else _quantities(name, view, number)
     data = {
@@ -67,11 +66,25 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "is_late": not unbilled and bool(quantities - eligibility.units_within_window(view, window, handler.now())),
         "window_days": window.days,
         "currency": order.summary.currency,
-        "shipping": paid.placed.shipping.amount,
+        "charges": order_charges.not_refunded(view.paid_order()),
+        "preselected": _preselected_charges(context, name, view, number),
         "warehouses": [warehouse.id for warehouse in runtime.settings.warehouses],
         "choices": {"reason": ReturnReason, "problem": ParcelProblem},
     }
     return Page(f"forms/{name}.html", data)
+
+
+def _preselected_charges(context: RequestContext, name: str, view: OrderView, number: int) -> order_charges.Charges:
+    """Suggest all charges if the customer has received nothing, and by a setting the shipping of a complete return."""
+    charges = order_charges.not_refunded(view.paid_order())
+    is_whole_claim = name in {"resolve_parcel", "resolve_replacement"} and "units" not in context.request.args
+    if is_whole_claim and order_charges.is_total_loss(view, _quantities(name, view, number), number):
+        return charges
+    if name in {"receive_return", "settle_return"} and context.runtime.settings.refund_shipping_on_full_return:
+        item = view.returns.require(number)
+        if order_charges.are_last_goods(view, item.reserved() if name == "receive_return" else item.received()):
+            return order_charges.Charges(shipping=charges.shipping)
+    return order_charges.Charges()
 
 
 def _is_unbilled(request: Request, view: OrderView) -> bool:
@@ -207,10 +220,12 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     if "resolution" not in form:
         raise CommandRefused("choose what the customer gets, such as a refund or a replacement", field="resolution")
     currency = context.currency(order_id)
+    is_refund = form["resolution"] == Resolution.REFUND  # a preselected box is also sent with any other choice
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
         "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
-        "shipping": "shipping" in form,
+        "shipping": is_refund and "shipping" in form,
+        "order_fees": is_refund and "order_fees" in form,
         "skus": {int(line[1]): sku for name, sku in form.items() if (line := _SKU.fullmatch(name))},
         "address": parse_address(request) if form.keys() & ADDRESS else None,
         "replacement_id": form.get("replacement_id", ""),
@@ -229,8 +244,8 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
     """Describe the terms that the command's effect does not show."""
     if command.fee:
         yield f"A fee of {money(command.fee, context.currency(command.order_id))} is withheld."
-    if command.shipping:
-        yield "The refund includes shipping."
+    if command.resolution is Resolution.REFUND:
+        yield from _charge_details(context, command)
     if command.earlier_refunds:
         yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
     for number, sku in (command.skus or {}).items():
@@ -241,6 +256,20 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
         yield verbatim(f"The replacement ships to {address}.")
+
+
+def _charge_details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:
+    """Say which of the order's charges the refund includes, and which the shop keeps."""
+    paid = context.order_view(command.order_id).paid_order()
+    charges = order_charges.not_refunded(paid)
+    for name, amount, is_included in (
+        ("shipping", charges.shipping, command.shipping),
+        ("order fees", charges.order_fees, command.order_fees),
+    ):
+        if is_included:
+            yield f"The refund includes {name}."
+        elif amount:
+            yield f"The shop keeps {money(amount, paid.placed.total.currency)} for {name}."
 
 
 ROUTES = (

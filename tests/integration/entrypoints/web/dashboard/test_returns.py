@@ -6,9 +6,11 @@ from urllib.parse import urlencode
 import pytest
 
 from orderwright import commands
+from orderwright.domain.order.events import Fee
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
+from tests.kit.orders import eur
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
@@ -142,3 +144,47 @@ def test_the_buttons_of_a_lost_parcel_open_their_forms(shop, admin, database):
     links = [link for link in admin.page("/attention").links if link.startswith(("/resolve-parcel/", "/dismiss/"))]
     assert links == ["/resolve-parcel/1/o1", "/dismiss/o1?item=parcel-1"]
     assert [admin.get(link).status_code for link in links] == [200, 200]
+
+
+@pytest.fixture
+def wrapped(shop):
+    """The delivered order o2, with goods of 40.00, shipping of 4.99 and gift wrapping of 3.00."""
+    shop.receive("cup", 3)
+    shop.receive("pot", 1)
+    shop.place("o2", fees=(Fee(name="gift wrapping", amount=300),), total=eur(4799))
+    drive(shop, lambda: shop.closed("o2") and shop.is_idle(), wake_ready_jobs=True)
+
+
+@pytest.mark.usefixtures("wrapped")
+def test_the_refund_of_a_wholly_lost_order_includes_its_charges(shop, admin):
+    review = text(admin.review("/order/o2", "/resolve-parcel/1/", problem="damaged", resolution="refund"))
+    assert "The shop keeps €4.99 for shipping.The shop keeps €3.00 for order fees." in review
+    shop.handler.execute(commands.RecordDelivery("o2", parcel=1, outcome="lost", correct=True), actor="staff")
+    assert "create order o2-R1" in text(admin.review("/order/o2", "/resolve-parcel/1/", resolution="replace"))
+    assert "refund €47.99" in admin.follow(admin.submit("/order/o2", "/resolve-parcel/1/", resolution="refund"))
+
+
+@pytest.mark.usefixtures("wrapped")
+def test_a_setting_preselects_the_shipping_of_a_complete_return(shop, admin, make_dashboard):
+    dashboard = make_dashboard(refund_shipping_on_full_return=True)
+    staff = Browser(dashboard).open_startup_link(dashboard)
+    shop.handler.execute(commands.CreateReturn("o2", lines={1: 3}), actor="staff")
+    assert "refund €10.00" in staff.follow(staff.submit("/order/o2", "/receive-return/1/", resolution="refund"))
+    shop.handler.execute(commands.CreateReturn("o2"), actor="staff")
+    assert "refund €30.00" in text(admin.review("/order/o2", "/receive-return/2/", resolution="refund"))
+    assert "refund €34.99" in text(staff.review("/order/o2", "/receive-return/2/", resolution="refund"))
+
+
+def test_the_listed_advice_for_a_cancelled_replacement_follows_the_original_order(shop, admin, database):
+    def links_after(command):
+        shop.handler.execute(command, actor="staff")
+        drive(shop, shop.is_idle, wake_ready_jobs=True)
+        catch_up(database)
+        return [link for link in admin.page("/attention").links if link.startswith("/resolve-replacement/")]
+
+    shop.handler.execute(commands.RecordDelivery("o1", parcel=1, outcome="lost", correct=True), actor="staff")
+    shop.handler.execute(commands.ResolveParcel("o1", resolution="replace"), actor="staff")
+    assert links_after(commands.CancelOrder("o1-R1"))[0] == "/resolve-replacement/o1-R1"
+    assert links_after(commands.RefundOrder("o1", amount=3000)) == ["/resolve-replacement/o1-R1?resolution=none"]
+    assert "without compensation" in text(admin.review("/order/o1-R1", "/resolve-replacement/"))
+    assert links_after(commands.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True)) == []
