@@ -37,7 +37,7 @@ from orderwright.application.ports.store import (
     StockTransaction,
     Transaction,
 )
-from orderwright.domain.outside import LostCalls, ParcelAccepted
+from orderwright.domain.outside import LostCalls, ParcelAccepted, ParcelStatus
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.core.context import at_all_warehouses
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -179,7 +179,10 @@ class BatchProcessor:
 
     def _may_hold_replacements(self, order_id: str, inputs: Inputs) -> bool:
         synced = any(job.key.step is Step.SYNC for job, _ in inputs.responses)
-        return synced and bool(self.orders[order_id].view.returns.replacement_ids())
+        delivered = any(
+            isinstance(answer, ParcelStatus) and answer.status == "delivered" for _, answer in inputs.responses
+        )
+        return (synced or delivered) and bool(self.orders[order_id].view.returns.replacement_ids())
 
     def _required_stock(self, order_id: str, inputs: Inputs, options: RunnerOptions) -> set[str]:
         """Return the stock streams to lock for this order.
@@ -278,7 +281,9 @@ class BatchProcessor:
             for order_id, order_inputs in inputs.items()
         ]
         reach("before_append")
-        if replacements and (holds := hold_requests(results[0], replacements, context)):
+        if replacements and (
+            holds := hold_requests(self.orders[next(iter(inputs))].view, results[0], replacements, context)
+        ):
             append_results = store.append([results[0].append_request, *holds], holder=options.owner)[:1]
             due = [(job.key.step, hold.lock) for hold in holds for job in hold.new_jobs if job.due is None]
             due += [(Step.ALLOCATE, order_id) for hold in holds for order_id in hold.due_now]

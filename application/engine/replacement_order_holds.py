@@ -1,8 +1,8 @@
-"""Put replacement orders on hold when the original order's payment is disputed or refunded at the payment provider.
+"""Put replacement orders on hold after a dispute, a refund at the provider, or the delivery of the lost parcel.
 
 A replacement order sends the customer new goods, for example after a parcel was lost. This module loads the replacement
 orders and builds the event store writes that put them on hold. The worker stores the holds in the same transaction as
-the dispute or refund.
+their cause.
 """
 
 from collections.abc import Mapping
@@ -14,8 +14,10 @@ from orderwright.application.engine.append_requests import build_append_request,
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventReader
+from orderwright.domain.fulfillment import DeliveryWithdrawn
 from orderwright.domain.process import OrderView, extend, order_stream, payment_stream
 from orderwright.domain.process.payments.sync import reverses_payment
+from orderwright.domain.process.returns.found_parcels import hold_unneeded_replacements
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.steps import Context
 
@@ -31,22 +33,28 @@ def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderVie
 
 
 def hold_requests(
-    result: AdvanceResult, replacements: Mapping[str, OrderView], context: Context
+    previous: OrderView, result: AdvanceResult, replacements: Mapping[str, OrderView], context: Context
 ) -> list[AppendRequest]:
-    """Return the requests to append after the result's own, if it records a dispute or a refund at the provider.
+    """Return the requests to append after the result's own, if it records such a cause since `previous`.
 
-    Each request expects the new version of the original's payment stream, so the store applies all requests or none.
+    Each request expects the new version of the stream with the cause, so the store applies all requests or none.
     A replacement that needs no hold still gets a version check, because staff may be releasing or replacing it.
     """
     view, original = result.order.view, result.append_request
     causes = [event.summary() for _, event in original.events if reverses_payment(view.payment, event)]
-    if not causes:
+    found_parcels = [name for name, event in original.events if isinstance(event, DeliveryWithdrawn)]
+    if not (causes or found_parcels):
         return []
-    stream, requests = payment_stream(view.order_id), []
+    changes = hold_unneeded_replacements(previous, view, replacements, "carrier", context.now)
+    if causes:
+        changes += hold_replacements(replacements.values(), causes[-1], "payment", context.now)
+    stream = payment_stream(view.order_id) if causes else found_parcels[0]
     version = view.versions[stream]
+    requests = []
     for order_id, replacement in replacements.items():
-        changes = hold_replacements([replacement], causes[-1], "payment", context.now)
-        events: list[tuple[str, Any]] = [(name, event) for name, new in changes for event in new]
+        events: list[tuple[str, Any]] = [
+            (name, event) for name, new in changes if name == order_stream(order_id) for event in new
+        ]
         held = extend(replacement, order_stream(order_id), [event for _, event in events])
         before, after = LoadedOrder.of(replacement, context.policy), LoadedOrder.of(held, context.policy)
         meta = replace(original.meta, command_id=f"linked:{order_id}:{stream}:{version}", correlation_id=order_id)

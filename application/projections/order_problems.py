@@ -33,7 +33,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.AuthorizationExpiryEstimated),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
-        *(ParcelReported, CommentAdded),
+        *(orders.StockReserved, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

@@ -16,8 +16,8 @@ from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
-from orderwright.domain.process.core.context import Changes
-from orderwright.domain.process.returns.replacement import Replacement
+from orderwright.domain.process.core.context import Changes, after
+from orderwright.domain.process.returns.replacement import Replacement, queue_replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
@@ -33,6 +33,7 @@ class SettlingCommand(OrderCommand):
     """A command that settles a return if it has a `resolution`. `SettleReturn` documents the fields."""
 
     _requires_resolution: ClassVar[bool] = True
+    reads_new_stock = True
 
     resolution: Resolution | None = None
     fee: int = 0
@@ -124,6 +125,8 @@ class SettlingCommand(OrderCommand):
             at=context.now,
         )
         changes += settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
+        if terms.replacement and not settled:
+            changes += queue_replacement(view, number, after(terms.replacement.view, changes), context)
         if terms.replacement and self.address:
             index_recipient(terms.replacement.person, self.address, context)
         return changes

@@ -331,7 +331,11 @@ class RecordUndelivered(TimedCommand, frozen=True, kw_only=True):
         _require_shipped(parcel)
         if parcel.delivered or parcel.undelivered:  # the first outcome stays until an operator corrects it
             return []
-        return [events.Undelivered(fate=self.fate, at=self.at)]
+        # The carrier does not overrule an operator's correction.
+        is_tracked = (
+            self.fate == "lost" and parcel.handed_over and bool(parcel.voidable_labels) and not parcel.corrected
+        )
+        return [events.Undelivered(fate=self.fate, at=self.at, is_tracked=is_tracked)]
 
 
 def call_key(parcel: Fulfillment, suffix: str) -> str:

@@ -472,17 +472,20 @@ class Delivered(TimelineEvent, frozen=True, kw_only=True):
 
 
 class Undelivered(TimelineEvent, frozen=True, kw_only=True):
-    """The parcel was lost or returned to the sender."""
+    """The parcel was lost or returned to the sender. With `is_tracked`, the carrier can still report its delivery."""
+
+    SCHEMA = 2
 
     fate: Fate
     at: datetime
+    is_tracked: bool = False
 
     def summary(self) -> str:
         return "lost in transit" if self.fate == "lost" else "returned to the sender"
 
 
 class DeliveryWithdrawn(TimelineEvent, frozen=True, kw_only=True):
-    """An operator withdrew a wrong delivery outcome. The right one follows. `unbilled`: the parcel was cancelled."""
+    """A wrong delivery outcome was withdrawn. The right one follows. `unbilled`: the parcel was cancelled."""
 
     unbilled: bool
     by: str

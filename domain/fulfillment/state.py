@@ -72,6 +72,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     handed_over: bool = False
     left_at: datetime | None = None
     undelivered_at: datetime | None = None  # when it was first recorded as lost or returned; a correction keeps this
+    is_tracked_while_lost: bool = False
     delivered: bool = False
     delivered_at: datetime | None = None
     undelivered: events.Fate | None = None
@@ -311,7 +312,12 @@ def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillm
         case events.ContentsConfirmed():
             return replace(parcel, confirmed=len(parcel.checks))
         case events.Undelivered():
-            return replace(parcel, undelivered=event.fate, undelivered_at=parcel.undelivered_at or event.at)
+            return replace(
+                parcel,
+                undelivered=event.fate,
+                undelivered_at=parcel.undelivered_at or event.at,
+                is_tracked_while_lost=event.is_tracked,
+            )
         case events.DeliveryWithdrawn():
             return replace(parcel, delivered=False, delivered_at=None, undelivered=None, corrected=True)
         case _:

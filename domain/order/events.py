@@ -279,6 +279,20 @@ class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
         return "backorder paused, position kept" if self.backorders else "nothing to ship"
 
 
+class StockReserved(TimelineEvent, frozen=True, kw_only=True):
+    """A replacement or a paid preorder joined the backorder queues before its first allocation.
+
+    `since` is its place in the queues. The `backorders` name its lines and have 0 units, because none is missing yet.
+    """
+
+    backorders: tuple[Backorder, ...]
+    since: datetime
+    at: datetime
+
+    def summary(self) -> str:
+        return "place in the stock queue reserved"
+
+
 class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """Cancellation was requested for `units` or, if that is empty, for everything that has not shipped.
 
@@ -540,6 +554,7 @@ OrderEvent = (
     | HoldPlaced
     | HoldReleased
     | FulfillmentPlanned
+    | StockReserved
     | CancellationRequested
     | CancellationRefused
     | LinesCancelled

@@ -67,7 +67,7 @@ class Order(Struct, frozen=True, kw_only=True):
     # Stock allocation
     plans: int = 0  # the number of `FulfillmentPlanned` events
     planned_at: datetime | None = None  # None if an allocation is due now, as for a new order or after a hold
-    first_planned_at: datetime | None = None  # determines the order's age in the backorder queues
+    first_planned_at: datetime | None = None  # or `StockReserved.since`; the order's age in the backorder queues
     short_since: datetime | None = None  # since when the order has continuously had backordered units
     assignments: tuple[events.Assignment, ...] = ()
     backorders: tuple[events.Backorder, ...] = ()
@@ -175,6 +175,8 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
             return replace(order, holds=holds, planned_at=None, excluded=() if tries_all_warehouses else order.excluded)
         case events.FulfillmentPlanned():
             return _update_cache(_apply_plan(order, event))
+        case events.StockReserved():
+            return replace(order, backorders=event.backorders, first_planned_at=event.since)
         case events.CancellationRequested():
             order = replace(order, is_stock_checked=event.is_stock_checked)
             cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)

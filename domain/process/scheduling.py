@@ -54,7 +54,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
 
     - A job that has called an external service stays scheduled until its result is known, whatever else happens.
     - A preorder's fraud risk and any payment made at checkout are checked immediately; the other steps wait for its
-      release date.
+      release date. If it is paid, the `allocate` job can reserve its stock before it waits.
     - If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
     - If there is surplus, it replaces the same unshipped units after those calls, before any ships or is cancelled.
@@ -294,12 +294,13 @@ def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
         yield _job(view, Step.AUTHORIZE, ordinal=payment.authorizations + 1, due=timing.release_date(view))
 
 
-def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
+def _allocation_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the `allocate` job, once it is known whether the parcels that lost units have left."""
     if view.order.is_incomplete() and _awaits_parcel_call(view):
         return
     checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
-    yield from checks or [_job(view, Step.ALLOCATE, ordinal=view.order.plans + 1, due=timing.release_date(view))]
+    due = None if timing.reserves_stock(view, policy) else timing.release_date(view)
+    yield from checks or [_job(view, Step.ALLOCATE, ordinal=view.order.plans + 1, due=due)]
 
 
 def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -346,7 +347,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
             due = timing.first_authorization_due(view, policy)
             yield _job(view, Step.AUTHORIZE, ordinal=payment.authorizations + 1, due=due)
     elif order.planned_at is None or (order.unplanned() and not order.waits()):
-        yield from _allocation_jobs(view)
+        yield from _allocation_jobs(view, policy)
     else:
         yield _job(view, Step.ALLOCATE, ordinal=order.plans + 1, due=order.planned_at + policy.backorder_recheck)
 

@@ -18,6 +18,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `backorder_recheck`, `backorder_wait`: how often a backorder looks for stock, and how long until it is cancelled.
     - `payment_answer`: how long the customer has to replace a declined payment or to pay for an edit.
     - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
+    - `reserve_paid_preorders`: a paid preorder reserves its stock from its order date.
     - `label_keys_expire`: whether `key_window` also applies to label purchases.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
       is a margin for latency and clock skew.
@@ -45,6 +46,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     backorder_recheck: timedelta = timedelta(hours=1)
     backorder_wait: timedelta = timedelta(days=30)
     consolidation_window: timedelta = timedelta(0)
+    reserve_paid_preorders: bool = False
     payment_answer: timedelta = timedelta(days=3)
     key_window: timedelta = timedelta(hours=24)
     label_keys_expire: bool = True

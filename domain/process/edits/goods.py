@@ -257,7 +257,7 @@ def _backorders(
             backorders.append(replace(backorder, units=replace(units, quantity=quantity)))
     for line in edit.lines:
         source = next((key for key in (*unused, *sources) if key[1] == line.sku), None)
-        if source and limits[line.number] and order.plans:
+        if source and limits[line.number] and order.first_planned_at:
             units = Units(line=line.number, sku=line.sku, quantity=min(unused[source], limits[line.number]))
             backorders.append(orders.Backorder(warehouse=source[0], units=units))
             unused[source] -= units.quantity

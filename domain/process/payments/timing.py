@@ -10,6 +10,7 @@ from datetime import datetime
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import has_credit, parcel_value
 from orderwright.domain.streams import fulfillment_id, payment_stream
 
@@ -17,7 +18,7 @@ from orderwright.domain.streams import fulfillment_id, payment_stream
 def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
     """Return when a preorder's first authorization is due, or None if it need not wait."""
     due = release_date(view)
-    if due is None:
+    if due is None or reserves_stock(view, policy):  # a paid preorder's authorization charges nothing
         return None
     # A checkout payment is verified at once, because a sync notices if it expires before the release date.
     from_checkout = [
@@ -34,6 +35,13 @@ def release_date(view: OrderView) -> datetime | None:
     if placed is None or placed.not_before is None or view.order.plans:  # `plans` counts the stock allocations
         return None
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
+
+
+def reserves_stock(view: OrderView, policy: Policy) -> bool:
+    """Return whether this is a fully paid preorder that reserves its units until its release date."""
+    if not (policy.reserve_paid_preorders and release_date(view)):
+        return False
+    return not (balance(view).due or view.process.shop.is_unpaid())
 
 
 def ended_unseen(view: OrderView, policy: Policy) -> bool:

@@ -9,7 +9,7 @@ A replacement is held when the customer disputes the original payment, or when i
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -20,11 +20,12 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, OrderPlaced, PlaceHold, PlaceOrder, ShippingPolicy
 from orderwright.domain.order.editing import with_names
 from orderwright.domain.personal import Sealed
-from orderwright.domain.process.core.context import Changes, on_order
+from orderwright.domain.process.core.context import Changes, Context, on_order
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.process.returns.eligibility import origin_warehouse, units_of
 from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.stock.allocation import join_queues
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line
@@ -91,6 +92,14 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         at=settled.at,
     )
     return (*on_order(new.view, PlaceOrder(placed=with_names(placed, new.names))), (returns_stream(order_id), (link,)))
+
+
+def queue_replacement(view: OrderView, number: int, replacement: OrderView, context: Context) -> Changes:
+    """Queue the new replacement for return `number` directly ahead of its original, before any other order allocates."""
+    home = origin_warehouse(view, view.returns.by_number[number].to_settle())
+    home = home or next((warehouse.id for warehouse in context.warehouses), "")
+    place = view.order.first_planned_at or view.placed.placed_at
+    return join_queues(replacement, home, place - number * timedelta.resolution, context)
 
 
 def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:

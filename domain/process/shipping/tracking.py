@@ -5,10 +5,11 @@ whether the label was scanned or voided; `key.ordinal` identifies such a "label 
 
 This module also decides when a label check is due. Only "voidable" labels are checked: those that staff can void at the
 shipping provider. If a check fails and goes to the dead-letter queue, the order continues without that check.
+The label of a lost parcel is checked too, because the carrier may deliver it after all.
 """
 
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
@@ -24,6 +25,7 @@ from orderwright.domain.streams import order_stream, process_stream
 
 CANCELLED_LABEL_POLL_PERIOD = timedelta(days=7)
 """A carrier's first scan can come days after the parcel left the warehouse."""
+LOST_PARCEL_POLL_PERIOD = timedelta(days=30)
 TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1))
 
 
@@ -89,13 +91,14 @@ def poll_ordinals(view: OrderView, number: int) -> list[int]:
     with a warehouse service, which confirms that the parcel has not left.
     """
     parcel = view.fulfillments[number]
-    if parcel.has_left():
+    is_lost = bool(parcel.undelivered) and parcel.is_tracked_while_lost
+    if parcel.has_left() and not is_lost:
         return []
     by_staff = parcel.created is not None and parcel.created.sender == "person"
     to_poll = []
     for index, label in enumerate(parcel.voidable_labels):
         ordinal = ordinals.label_poll_ordinal(index)
-        may_be_used = by_staff or parcel.uses_label(label)
+        may_be_used = parcel.uses_label(label) or (by_staff and not is_lost)
         if may_be_used and not _is_finished(view, number, ordinal):
             to_poll.append(ordinal)
     return to_poll
@@ -142,6 +145,8 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
     parcel = view.fulfillments[key.part]
     label = _checked_label(view, key)
     now = context.now
+    if parcel.undelivered_at:
+        return _conclude_lost_parcel_check(view, key, response, parcel.undelivered_at, now)
     if response.scanned and not parcel.pick:  # a warehouse service reports its own picks, including missing units
         if parcel.open:
             return StepResult(again_after=timedelta(minutes=1))
@@ -158,6 +163,22 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
         done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not scanned", at=now)
         return StepResult(changes=(*changes, (process_stream(key.order_id), (done,))))
     return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
+
+
+def _conclude_lost_parcel_check(
+    view: OrderView, key: JobKey, response: outside.ParcelStatus, lost_at: datetime, now: datetime
+) -> StepResult:
+    """Record a delivery after the loss. An earlier scan proves nothing, because staff may have known of it."""
+    if response.status == "delivered" and response.at > lost_at:
+        withdraw = fulfillments.Record(event=fulfillments.DeliveryWithdrawn(unbilled=False, by="carrier", at=now))
+        changes: Changes = ()
+        for number in view.same_box(key.part):  # the time is ours, so that it follows every claim and refund
+            changes += on_fulfillment(view, number, withdraw, fulfillments.RecordDelivered(at=now))
+        return StepResult(changes=changes)
+    if response.status in {"delivered", "returned"} or now >= lost_at + LOST_PARCEL_POLL_PERIOD:
+        done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not found", at=now)
+        return StepResult(changes=((process_stream(key.order_id), (done,)),))
+    return StepResult(again_after=response.poll_after or TRACKING_INTERVALS[-1])
 
 
 def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:

@@ -40,8 +40,8 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.process.custom_steps.progress import blocks, is_stalled
 from orderwright.domain.process.payments.steps import defer_until_payable
-from orderwright.domain.process.payments.timing import release_date
-from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream, warehouse_and_sku
+from orderwright.domain.process.payments.timing import release_date, reserves_stock
+from orderwright.domain.streams import fulfillment_id, fulfillment_number, order_stream, stock_stream, warehouse_and_sku
 from orderwright.domain.values import NO_ADDRESS, Units, add_units, by_sku, common_units, subtract_units
 
 
@@ -62,6 +62,10 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
         return _pause_backorders(view, context)
     if _was_queued_without_place(view, context):
         return _record_place(view, context)
+    due = release_date(view)
+    if due and context.now < due:
+        changes = _reserve_for_preorder(view, context) if reserves_stock(view, context.policy) else ()
+        return StepResult(changes=changes, again_after=due - context.now)
     # The allocation delivers the digital lines, and a wait or a hold may have outlasted the authorization.
     _, digital = split_physical_and_digital(view.order)
     deferral = defer_until_payable(view, context) if digital else None
@@ -114,6 +118,36 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
     again_after = context.policy.backorder_recheck if joined else None
     return StepResult(changes=changes, again_after=again_after, wakes=_orders_behind_bundles(view, claims, context))
+
+
+def join_queues(view: OrderView, home: str, since: datetime, context: Context) -> Changes:
+    """Give an order the place `since` before its first allocation, and queue its lines at the warehouse `home`.
+
+    A SKU that an untracked warehouse supplies needs no reservation.
+    """
+    dropshipped = {sku for setup in context.policy.warehouse_setups.values() if setup.untracked for sku in setup.skus}
+    demand = split_physical_and_digital(view.order)[0] if home in _tracked(context.warehouses, context) else ()
+    backorders = tuple(
+        orders.Backorder(warehouse=home, units=replace(units, quantity=0))
+        for units in demand
+        if units.sku not in dropshipped
+    )
+    if view.order.first_planned_at and backorders == view.order.backorders:
+        return ()
+    return ((order_stream(view.order_id), (orders.StockReserved(backorders=backorders, since=since, at=context.now),)),)
+
+
+def _reserve_for_preorder(view: OrderView, context: Context) -> Changes:
+    """Reserve all units of a preorder, in stock or not, at the place of its order date."""
+    demand, _ = split_physical_and_digital(view.order)
+    if not demand:
+        return ()
+    warehouses = candidate_warehouses(view, demand, context)
+    home = next(iter(_tracked(warehouses, context)), "")
+    changes = join_queues(view, home, view.placed.placed_at, context)
+    queued = after(view, changes)
+    claims = _claims_of_plan(queued, queued.order.backorders, warehouses, context, reserves_all=True)
+    return changes + _update_queues(view, claims, context)
 
 
 def _was_queued_without_place(view: OrderView, context: Context) -> bool:
@@ -272,7 +306,7 @@ def _places(view: OrderView, context: Context) -> dict[str, datetime]:
     """Return the order's place in the queue of each SKU. It must join the queue of any other SKU at the end.
 
     The place is the time of the first allocation, or of a later edit that first added the SKU. The order keeps it when
-    it loses units.
+    it loses units. A replacement or a paid preorder gets an earlier place from `join_queues`.
     """
     order = view.order
     places: dict[str, datetime] = {}
@@ -496,7 +530,12 @@ def _is_stopped(view: OrderView) -> bool:
 
 
 def _claims_of_plan(
-    view: OrderView, backorders: Sequence[orders.Backorder], warehouses: Sequence[Warehouse], context: Context
+    view: OrderView,
+    backorders: Sequence[orders.Backorder],
+    warehouses: Sequence[Warehouse],
+    context: Context,
+    *,
+    reserves_all: bool = False,
 ) -> dict[str, stocks.Backorder]:
     """Return a new plan's queue entries, by stream. A `ship-complete` order also reserves its units in stock."""
     placed = view.placed
@@ -507,7 +546,8 @@ def _claims_of_plan(
     at_end = _place_at_end(backorders, context)
     untracked = [context.policy.setup_of(warehouse.id) for warehouse in warehouses if warehouse.id not in usable]
     dropshipped = {sku for setup in untracked for sku in setup.skus}
-    needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
+    reserves_all = reserves_all or placed.policy is ShippingPolicy.COMPLETE
+    needed = by_sku(split_physical_and_digital(view.order)[0]) if reserves_all else {}
     claims = {}
     for stream, missing in _quantities_by_stream(backorders).items():
         sku = warehouse_and_sku(stream)[1]

@@ -40,6 +40,7 @@ SILENT = {
         "FulfillmentCreated LabelPurchased LabelOutdated LabelRefunded PickAccepted PickWithdrawn"
     ),
     "the consequence of an event that is told": (
+        "StockReserved "
         "AssignmentReduced AssignmentExtended UnitsAdded UnitsRenumbered UnitsTakenOut TrackingNamed ReturnCredited "
         "CustomStepWithdrawn OrderClosed"
     ),

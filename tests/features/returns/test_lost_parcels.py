@@ -11,6 +11,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import Fee
 from orderwright.domain.process.core.attention_item import Condition
 from tests.kit.clerk import Clerk, Facts
+from tests.kit.goods.shop import Carrier
 from tests.kit.orders import eur
 from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.shop import Shop
@@ -137,6 +138,39 @@ def test_a_claim_for_units_that_a_found_parcel_lacked_is_due(lost):
     lost.do(FOUND)
     lost.do(c.ResolveParcel("o1", problem="lost", resolution="refund", lines={1: 1}))
     assert lost.items() == []
+
+
+@pytest.fixture
+def scan(stocked):
+    """Ship the order with a label that EasyPost tracks, and return a function that scans it as delivered."""
+    carrier = Carrier(stocked, seed=0)
+    stocked.submit()
+    stocked.do(c.ShipParcel("o1", parcel=1))
+    return lambda: carrier.scan(stocked.view("o1").fulfillments[1].tracking, "delivered")
+
+
+def test_a_carrier_scan_of_a_lost_parcel_holds_its_replacement(stocked, scan):
+    stocked.do(c.ResolveParcel("o1", problem="lost", resolution="replace"))
+    scan()
+    stocked.advance(days=1)
+    assert stocked.view("o1").order.closed == "delivered"
+    assert follow(stocked, "o1-R1") == ["cancel_order"]
+
+
+def test_a_scan_from_before_the_loss_does_not_overrule_staff(stocked, scan):
+    scan()
+    stocked.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    assert stocked.items() == ["parcel-1"]
+    assert not stocked.store.runs()
+
+
+@pytest.mark.usefixtures("scan")
+def test_a_lost_parcel_is_tracked_for_thirty_days(stocked):
+    stocked.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    stocked.advance(days=29)
+    assert stocked.store.runs()
+    stocked.advance(days=2)
+    assert not stocked.store.runs()
 
 
 # --- a replacement follows the original payment ---

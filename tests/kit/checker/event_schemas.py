@@ -99,6 +99,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     },
     "HoldPlaced": {**HELD, "until": "timestamp?"},
     "HoldReleased": HELD,
+    "StockReserved": {"backorders": [BACKORDER], "since": "timestamp", "at": "timestamp"},
     "FulfillmentPlanned": {"assignments": [ASSIGNMENT], "backorders": [BACKORDER], "at": "timestamp"},
     "CancellationRequested": {**HELD, "reason": REASONS},
     "CancellationRefused": {
@@ -584,6 +585,7 @@ SHAPES_2["StockBackordered"] = {
 }
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
+SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6, 7: SHAPES_7}
 META = {

@@ -19,6 +19,7 @@ _ORDER = """
     open         RiskAssessed           open
     open         HoldPlaced             open
     open         HoldReleased           open
+    open         StockReserved          open
     open         FulfillmentPlanned     planned
     open         CancellationRequested  cancelling
     open         CancellationRefused    open

@@ -1,12 +1,13 @@
 """Check the backorder rule: the oldest order that can use the stock gets it at once.
 
 An order's age counts from the moment at which nothing first kept it from allocating. A SKU that an edit adds counts
-from the edit. A waiting order claims all units that it lacks, unless a hold or a custom step stops it.
+from the edit. A replacement stands directly ahead of its original from its creation, the latest one first.
+A waiting order claims all units that it lacks, unless a hold or a custom step stops it.
 """
 
 from collections import Counter
 from datetime import date
-from itertools import product
+from itertools import count, product
 from typing import NamedTuple
 
 from orderwright.domain.bundles import as_ordered
@@ -32,6 +33,8 @@ class Backorders:
         self.free = Counter[tuple[str, str]]()
         self.orders: dict[str, Demand] = {}
         self.queues: dict[str, list[str]] = {sku: [] for sku in SKUS}
+        self._places: dict[str, dict[str, int]] = {}  # by order ID and SKU
+        self._next_place = count(step=1000)
 
     def __str__(self):
         orders = [
@@ -54,12 +57,19 @@ class Backorders:
         )
         self.orders = {order_id: _demand(view) for order_id, view in shop.views().items()}
         for order_id, view in shop.views().items():
-            is_queued = any(order_id in queue for queue in self.queues.values()) or view.order.plans
+            is_queued = order_id in self._places or view.order.plans or view.returns.link
             for sku in by_sku(view.order.placed.lines) if is_queued or not self.orders[order_id].is_stopped else ():
                 if order_id not in self.queues[sku]:
-                    self.queues[sku].append(order_id)
+                    self._join(view, sku)
         before = previous if is_one_change else self.orders
         return [text for order_id in self.waiting() for text in self._violations(order_id, before)]
+
+    def _join(self, view, sku):
+        link = view.returns.link
+        place = min(self._places[link.order_id].values()) - link.number if link else next(self._next_place)
+        self._places.setdefault(view.order_id, {})[sku] = place
+        self.queues[sku].append(view.order_id)
+        self.queues[sku].sort(key=lambda order_id: self._places[order_id][sku])
 
     def waiting(self):
         return [order_id for order_id, order in self.orders.items() if order.lacks and not order.is_stopped]

@@ -15,6 +15,7 @@ IGNORED = {
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "FraudAlertOpened", "FraudAlertClosed"),
     *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
+    "StockReserved",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
     *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared"),
