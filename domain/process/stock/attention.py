@@ -9,7 +9,8 @@ from orderwright.domain.process.core.order_view import OrderView
 
 def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None = None) -> dict[str, Item]:
     """Return, by backordered SKU, the item that the order has if the stock read model does not know that SKU."""
-    skus = [backorder.units.sku for backorder in view.order.backorders if backorder.units.quantity]
+    is_reserving = not (view.order.plans or view.order.holds)  # its backorders have 0 units until it is allocated
+    skus = [backorder.units.sku for backorder in view.order.backorders if backorder.units.quantity or is_reserving]
     items = {sku: unknown_sku_item(view.order_id, sku, (suppliers or {}).get(sku, "")) for sku in skus}
     return {sku: item for sku, item in items.items() if item.key not in view.process.dismissed}
 

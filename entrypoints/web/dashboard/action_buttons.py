@@ -37,7 +37,8 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
     for action in sorted(actions, key=lambda action: action.name is ActionName.DISMISS):
         route, title, target = _RECORD_PAYMENT if action.when is Condition.PAID_ELSEWHERE else _BUTTONS[action.name]
         button = Button(route, title.format(sku=decode_id(action.sku)), _targets(action)[target])
-        if button not in result:
+        is_second_choice = target == "uncompensated" and any(other.route == route for other in result)
+        if not (button in result or is_second_choice):
             result.append(button)
     return result
 

@@ -123,3 +123,8 @@ def test_an_edit_moves_the_reservation_of_a_preorder(store):
     store.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="kettle")]))
     assert [store.stock(sku).available() for sku in ("cup", "pot", "kettle")] == [0, 1, 0]
     assert store.parcels() == []
+
+
+def test_staff_can_dismiss_the_unknown_sku_of_a_preorder(store):
+    paid_preorder(store, lines=(replace(CUPS, sku="mug"), POT))
+    assert store.do(c.DismissItem("o1", item="sku-mug", note="not yet ordered from the supplier")).applied

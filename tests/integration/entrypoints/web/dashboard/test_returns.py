@@ -10,7 +10,6 @@ from orderwright.domain.order.events import Fee
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
-from tests.kit.orders import eur
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
@@ -151,7 +150,7 @@ def wrapped(shop):
     """The delivered order o2, with goods of 40.00, shipping of 4.99 and gift wrapping of 3.00."""
     shop.receive("cup", 3)
     shop.receive("pot", 1)
-    shop.place("o2", fees=(Fee(name="gift wrapping", amount=300),), total=eur(4799))
+    shop.place("o2", fees=(Fee(name="gift wrapping", amount=300),), total=4799)
     drive(shop, lambda: shop.closed("o2") and shop.is_idle(), wake_ready_jobs=True)
 
 
@@ -185,6 +184,6 @@ def test_the_listed_advice_for_a_cancelled_replacement_follows_the_original_orde
     shop.handler.execute(commands.RecordDelivery("o1", parcel=1, outcome="lost", correct=True), actor="staff")
     shop.handler.execute(commands.ResolveParcel("o1", resolution="replace"), actor="staff")
     assert links_after(commands.CancelOrder("o1-R1"))[0] == "/resolve-replacement/o1-R1"
-    assert links_after(commands.RefundOrder("o1", amount=3000)) == ["/resolve-replacement/o1-R1?resolution=none"]
+    assert links_after(commands.RefundOrder("o1", amount=3499)) == ["/resolve-replacement/o1-R1?resolution=none"]
     assert "without compensation" in text(admin.review("/order/o1-R1", "/resolve-replacement/"))
     assert links_after(commands.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True)) == []
