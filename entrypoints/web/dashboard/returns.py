@@ -224,8 +224,8 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
         "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
-        "shipping": is_refund and "shipping" in form,
-        "order_fees": is_refund and "order_fees" in form,
+        "shipping": is_refund and "shipping" in request.form,
+        "order_fees": is_refund and "order_fees" in request.form,
         "skus": {int(line[1]): sku for name, sku in form.items() if (line := _SKU.fullmatch(name))},
         "address": parse_address(request) if form.keys() & ADDRESS else None,
         "replacement_id": form.get("replacement_id", ""),

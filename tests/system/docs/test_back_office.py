@@ -113,6 +113,18 @@ def test_undelivered_parcels_are_reshipped_refunded_or_closed(shop):
     assert shop.order("A-1001").refunded == 3500
 
 
+def test_a_total_loss_is_refunded_in_full_and_listed_again_if_the_parcel_arrives(shop):
+    shop.pipeline.configure_services(lost_share=1)
+    lines = [{"sku": "TEA", "quantity": 1, "amount": 500}]
+    shop.submit("A-1001", lines=lines, shipping=490, fees=[{"name": "gift wrapping", "amount": 300}], total=1290)
+    [item] = json.loads(shop.run("orderwright attention list --json"))
+    shop.run(item["command"])
+    assert shop.order("A-1001").refunded == 1290
+    assert shop.attention() == []
+    shop.run(RETURNS.span("orders parcel A-1001 1 delivered"))
+    assert len(shop.attention()) == 1
+
+
 def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
     [block] = STOCK.shell_blocks_under("Sell bundles")
     assert "TEA-SET" in shop.run(block)
