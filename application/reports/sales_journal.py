@@ -31,14 +31,13 @@ from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units, by_line
 
-_SHIPMENTS = (HandedOver, ShipmentAccepted)
-_SHOP_EVENTS = (ShopRefundRecorded, MoneyOwedSettled, ShopOrderRead)
+_GROUPED = (ShopRefundRecorded, MoneyOwedSettled, ShopOrderRead, ShipmentAccepted, payments.ParcelSettled)
+"""One command can append several of these events, and the balance is right only after the last of them."""
 SALES_EVENTS = (
-    *_SHIPMENTS,
-    *_SHOP_EVENTS,
+    *_GROUPED,
+    HandedOver,
     PaidElsewhere,
     ReturnCredited,
-    payments.ParcelSettled,
     payments.CapturedExternally,
     payments.RefundPending,
     payments.Refunded,
@@ -68,19 +67,20 @@ class Entry(NamedTuple):
 def entries(order_id: str, history: Iterable[RecordedEvent]) -> Iterator[tuple[RecordedEvent, OrderView, Entry]]:
     """Yield the order's entries, oldest first, each with its event and the order as it was then."""
     events = sorted(history, key=lambda recorded: recorded.position)
-    # The connector records one refund with several events. The balance is right only after the last of them.
-    last_of_command = {row.meta.command_id: row for row in events if isinstance(row.event, _SHOP_EVENTS)}
+    last_of_command = {row.meta.command_id: row for row in events if isinstance(row.event, _GROUPED)}
     view = OrderView(order_id=order_id)
     journal = _Journal()
     for recorded in events:
         event = recorded.event
         view = extend(view, recorded.stream, [event])
-        if isinstance(event, _SHOP_EVENTS):
-            journal.note(view, event)
-            if last_of_command[recorded.meta.command_id] is not recorded:
-                continue
-        if isinstance(event, SALES_EVENTS):
-            for entry in journal.advance(view, recorded):
+        if not isinstance(event, SALES_EVENTS):
+            continue
+        money = balance(view)
+        journal.note(view, event)
+        if isinstance(event, HandedOver | ShipmentAccepted):
+            yield recorded, view, journal.add_shipment(view, money, fulfillment_number(recorded.stream))
+        if not isinstance(event, _GROUPED) or last_of_command[recorded.meta.command_id] is recorded:
+            for entry in journal.add_money(view, money):
                 yield recorded, view, entry
 
 
@@ -124,11 +124,8 @@ class _Journal:
                     self._new_shop_refund = Amounts(total=amount, tax=tax, other=amount - tax, tax_unknown=unknown)
             self._shop_tax = event.total_tax
 
-    def advance(self, view: OrderView, recorded: RecordedEvent) -> Iterator[Entry]:
-        """Yield the entries that bring the totals up to `view`."""
-        money = balance(view)
-        if isinstance(recorded.event, _SHIPMENTS):
-            yield self._shipment(view, money, fulfillment_number(recorded.stream))
+    def add_money(self, view: OrderView, money: Balance) -> Iterator[Entry]:
+        """Yield the entries for the change of the balance since the last call."""
         if written_off := money.written_off - self._written_off:
             self._written_off = money.written_off
             yield Entry("write_off", Amounts.unitemized(-written_off))
@@ -151,7 +148,7 @@ class _Journal:
         if entry != Entry("", Amounts()):
             yield entry._replace(type=_type_of(entry))
 
-    def _shipment(self, view: OrderView, money: Balance, parcel: int) -> Entry:
+    def add_shipment(self, view: OrderView, money: Balance, parcel: int) -> Entry:
         prices = Prices(view)
         units = by_line(units for each in view.fulfillments.values() if each.handed_over for units in each.units)
         sold = prices.of_units(units)
@@ -159,6 +156,7 @@ class _Journal:
         self._has_sold_shipping |= is_charged or bool(view.fulfillments[parcel].warehouse())
         if self._has_sold_shipping:
             sold += prices.shipping + prices.fees
+        sold -= Amounts.unitemized(_rounding(view, sold.total))
         amounts = sold - self._sold
         self._sold = sold
         kind = "replacement" if view.returns.link else "shipment"
@@ -177,7 +175,8 @@ class _Journal:
         if not (sold.total and (money.returned or view.returns.credits)):
             return Amounts()
         itemized = self._itemized(view, money)
-        due_for_shipped = max(0, money.due - (money.goods - sold.total))
+        unshipped = money.goods - _rounding(view, money.goods) - sold.total
+        due_for_shipped = max(0, money.due - unshipped)
         prepayment = max(0, money.paid + money.written_off + due_for_shipped - sold.total)
         rest = max(0, money.returned - itemized.total - prepayment)
         if itemized.total + rest >= sold.total:  # a full refund covers everything, although it may name nothing
@@ -205,6 +204,11 @@ class _Journal:
             whole = covered + Amounts.unitemized(refund.approved - covered.total)
             total += whole.fraction(refund.paid, refund.approved)
         return total
+
+
+def _rounding(view: OrderView, price: int) -> int:
+    """Return the part of a price that the gateway cannot collect, because it accepts only multiples of an amount."""
+    return max(0, price - view.placed.settled_elsewhere()) % view.placed.amount_step
 
 
 def _approved_refunds(view: OrderView, repaid: int) -> list[_Refund]:

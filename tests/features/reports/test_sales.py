@@ -177,3 +177,9 @@ def test_a_later_return_itemizes_a_refund_without_changing_the_closed_month(shop
 def test_changes_at_the_provider_have_rows(actions, expected):
     rows = sales(run(f"automatic: submit; {actions}").store, "type total")
     assert [row for row in rows if row[0] != "shipment"] == expected
+
+
+def test_an_amount_that_the_gateway_cannot_collect_is_no_sale(shop):
+    shop.submit(amount_step=100)
+    shop.ship()
+    assert sales(shop.store, "goods shipping other total") == [(4000, 499, -99, 4400)]
