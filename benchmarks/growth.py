@@ -55,7 +55,7 @@ def compare(small: str, large: str, rounds: int) -> Iterator[tuple[str, float, f
         servers = [postmaster_of(dsn) for dsn in (small, large)]
         for name in sides[0]:
             times = [
-                [_cpu_time(side[name], server) for side, server in zip(sides, servers, strict=True)]
+                [cpu_time(side[name], server) for side, server in zip(sides, servers, strict=True)]
                 for _ in range(rounds)
             ]
             yield name, min(pair[0] for pair in times), min(pair[1] for pair in times)
@@ -69,7 +69,7 @@ def measure_growth(older: int, today: int, rounds: int) -> list[tuple[str, float
         return list(compare(small, large, rounds))
 
 
-def _cpu_time(query: Query, postmaster: int) -> float:
+def cpu_time(query: Query, postmaster: int) -> float:
     before, started = _backend_times(postmaster), time.process_time()
     list(query())
     own = time.process_time() - started
