@@ -50,7 +50,7 @@ def demo(  # noqa: PLR0913 - one argument per option
 ) -> int:
     """Process the 830 Northwind sample orders, with simulated declines, holds, network faults, shortages and returns.
 
-    Exits with code 0 only if every order finishes and the payment totals match the gateway's ledger.
+    Exits with code 0 only if every order finishes, and the payments and the sales report match the gateway's ledger.
     """
     if (given := [name for name in UNSUPPORTED_FLAGS if name in cli.flags]) or cli.config:
         raise Usage(
@@ -123,11 +123,18 @@ def _print_summary(summary: "Summary") -> None:
             recorded_total, gateway_total = major_units(amount, currency), major_units(external, currency)
             comparison = "equal" if amount == external else "DIFFERENT"
             print(f"{kind + ' ' + currency:21}{recorded_total:>18,}{gateway_total:>18,}  {comparison}")
+    sales = summary.sales
+    print(f"\n{'SALES':21}{'sales report':>18}{'gateway+elsewhere':>18}{'balances':>18}")
+    for currency in sales.report:
+        totals = [major_units(source[currency], currency) for source in (sales.report, sales.payments, sales.balances)]
+        columns = "".join(f"{total:>18,}" for total in totals)
+        print(f"{'net ' + currency:21}{columns}  {'equal' if len(set(totals)) == 1 else 'DIFFERENT'}")
     stock = summary.stock
     print(
         f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand"
         f" + {stock['shipped']:,} shipped + {stock['missed']:,} missing"
     )
+    print("payments  " + ", ".join(f"{count} {label}" for label, count in sales.orders.items()))
     print("parcels   " + ", ".join(f"{count} {label}" for label, count in summary.parcels.items()))
     print("actions   " + ", ".join(f"{count} {label}" for label, count in summary.people.items()))
     print(f"faults    {sum(summary.faults.values())} injected (lost responses, errors), all recovered")
@@ -147,6 +154,7 @@ def _next_steps(directory: Path, example_id: str) -> str:
         f"  {executable} orders show {shlex.quote(example_id)} {data_dir_option}\n"
         f"  {executable} orders list --status cancelled {data_dir_option}\n"
         f"  {executable} returns list {data_dir_option}\n"
+        f"  {executable} report sales --output csv {data_dir_option}\n"
         f"  {executable} stock show {data_dir_option}\n"
         f"  {executable} doctor {data_dir_option}\n"
         f"\nTo open the dashboard, run this{prerequisite} and follow the link that it prints:\n"

@@ -27,6 +27,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
+from orderwright.entrypoints.demo.sales_check import check_sales
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
 from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
@@ -102,7 +103,16 @@ class DemoRun:
         return self._summarize(runtime, users, time.monotonic() - started_at)
 
     def _load_orders(self) -> list[dict[str, Any]]:
-        return [self._checkout.with_saved_card(order) if self._checkout else order for order in northwind.submissions()]
+        return [self._paid(order, scenario.payment(index)) for index, order in enumerate(northwind.submissions())]
+
+    def _paid(self, order: dict[str, Any], payment: str) -> dict[str, Any]:
+        if payment == "marketplace":
+            return order | {"payment": None, "settled": [{"by": "Marketplace", "amount": order["total"]}]}
+        if payment == "gift card":
+            order = order | {"settled": [{"by": "Gift card", "amount": order["total"] // 2}]}
+        if self._checkout is None:
+            return order
+        return self._checkout.prepaid(order) if payment == "checkout" else self._checkout.with_saved_card(order)
 
     def _stock_warehouses(self, users: SimulatedUsers) -> None:
         users.define_bundles()
@@ -180,6 +190,7 @@ class DemoRun:
                     if after_sales_done:
                         return
                     users.handle_after_sales(order["order_id"] for order in self._orders)
+                    users.repay(order["order_id"] for order in self._orders if "settled" in order)
                     after_sales_done = True
 
     def _pause(self, duration_s: float) -> None:
@@ -211,6 +222,7 @@ class DemoRun:
             axes=status_counts,
             ours=summary.payment_totals(runtime.queries.event_log),
             theirs={kind: ledger[kind] for kind in ("authorized", "captured", "voided", "refunded")},
+            sales=check_sales(runtime.queries.event_log, self._orders, ledger, users.repaid),
             stock=summary.stock(runtime.queries.event_log),
             parcels=summary.parcel_totals(runtime.queries.event_log),
             people=users.action_counts | users.applied_edits(),

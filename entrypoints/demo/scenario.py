@@ -26,6 +26,7 @@ EDITS = ("edited at the same price", "edited to a lower total", "edited to a hig
 EDIT_SKU = "GIFT-BOX"
 """The product that edits add. No order contains it, because a worker refuses an edit whose stock another order takes."""
 EDIT_STOCK = 1_000
+PAYMENTS = ("card", "checkout", "marketplace", "checkout", "card", "checkout", "gift card")
 AFTER_SALES_EVERY = 41
 AFTER_SALES = ("refunded", "returned", "returned", "exchanged", "reshipped")
 
@@ -47,6 +48,7 @@ BEHAVIOUR = json.dumps(
     {
         "sample_labels": False,
         "drop_offs": False,
+        "prepaid_share": 0.6,
         "review_share": 0.03,
         "reject_share": 0.012,
         "hard_decline_share": 0.015,
@@ -87,6 +89,12 @@ def first_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
 def second_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
     """Return a delivery that covers the remaining demand."""
     return _share_of_demand(orders, SECOND_SHARE)
+
+
+def payment(index: int) -> str:
+    """Return how this order is paid: one of `PAYMENTS`. The simulator draws its checkout payments by itself."""
+    needs_card = edit_action(index) == "edited to a higher total"
+    return "card" if needs_card else PAYMENTS[index % len(PAYMENTS)]
 
 
 def customer_cancels(index: int) -> bool:

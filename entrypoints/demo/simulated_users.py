@@ -1,10 +1,12 @@
 """Simulate customers, shop staff and suppliers in the demo, using the same commands as real operators."""
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
+from orderwright.application.attention.commands import SettleMoneyOwed
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
@@ -18,6 +20,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.demo import scenario
@@ -35,6 +38,7 @@ class SimulatedUsers:
         self._handled: set[str] = set()
         self._edits: dict[str, str] = {}
         self._deliveries = 2
+        self.repaid = Counter[str]()  # minor units by currency
         self.action_counts = {
             "released": 0,
             "cancelled": 0,
@@ -101,6 +105,14 @@ class SimulatedUsers:
                 continue
             self._handled.add(order_id)
             self.action_counts[action] += 1
+
+    def repay(self, order_ids: Iterable[str]) -> None:
+        """Pay back what the shop owes to gift cards and the marketplace for these orders."""
+        for order_id in order_ids:
+            for item in money_owed(self._handler.load_order(order_id).view):
+                if item.debt == "outside" and item.amount:
+                    self._handler.execute(SettleMoneyOwed(order_id, item=item.key, note="credited"), actor="clerk")
+                    self.repaid[item.amount.currency] += item.amount.amount
 
     def replacement_orders(self) -> int:
         return self.action_counts["exchanged"] + self.action_counts["reshipped"]

@@ -1,4 +1,4 @@
-"""Simulate a shop's checkout for the demo. The checkout saves customers' payment cards in an in-process Stripe fake."""
+"""Simulate a shop's checkout for the demo. The checkout saves or charges customers' cards in an in-process Stripe fake."""
 
 import json
 from collections import Counter
@@ -39,6 +39,12 @@ class Checkout:
         customer = self._post("customers", {"name": order["ship_to"]["name"]})["id"]
         card = self._post("payment_methods/pm_card_visa/attach", {"customer": customer})["id"]
         return {**order, "payment": {"token": f"{customer}/{card}"}}
+
+    def prepaid(self, order: Mapping[str, Any]) -> dict[str, Any]:
+        """Charge a card, and return the order with its payment token."""
+        fields = {"amount": str(order["total"]), "currency": order["currency"].lower(), "confirm": "true"}
+        card = {"payment_method": "pm_card_visa", "payment_method_types[]": "card"}
+        return {**order, "payment": {"token": self._post("payment_intents", fields | card)["id"]}}
 
     def sums(self) -> dict[str, dict[str, int]]:
         """Return the authorized, captured, voided and refunded totals per currency, in minor units."""

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from orderwright.application.feed.reader import LogReader
@@ -11,6 +11,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.streams import require_order_id
+from orderwright.entrypoints.demo.sales_check import SalesCheck
 
 Totals = Mapping[str, int]
 
@@ -28,6 +29,7 @@ class Summary:
     axes: Mapping[tuple[str, str, str], int]
     ours: Mapping[str, Totals]
     theirs: Mapping[str, Totals]
+    sales: SalesCheck
     stock: Totals
     parcels: Totals
     people: Totals
@@ -42,6 +44,7 @@ class Summary:
         for kind, sums in self.ours.items():
             if dict(sums) != dict(self.theirs.get(kind, {})):
                 problems.append(f"{kind}: recorded {dict(sums)}, at the gateway {dict(self.theirs.get(kind, {}))}")
+        problems += self.sales.problems()
         stock = self.stock
         if stock["received"] != stock["on hand"] + stock["shipped"] + stock["missed"]:
             problems.append(
@@ -66,6 +69,7 @@ class Summary:
             **counts,
             "axes": axes,
             **totals,
+            "sales": asdict(self.sales),
             "people": self.people,
             "faults": self.faults,
             "problems": self.problems(),

@@ -40,6 +40,11 @@ def authorize(context: RequestContext, body: Authorization) -> OperationResult:
         currency=body.currency,
         expires_at=expires_ms,
     )
+    if context.chance(context.behavior.prepaid_share, "prepaid", body.order_id):
+        money = {"amount": body.amount, "currency": body.currency}
+        context.record("add_capture", reference=reference, authorization=reference, order_id=body.order_id, **money)
+        context.ledger.run("take_from_authorization", reference=reference, amount=body.amount)
+        return success("captured", reference=reference, **money)
     capabilities = {}
     if context.behavior.one_use:
         context.ledger.run("use", order_id=body.order_id, token=body.token)

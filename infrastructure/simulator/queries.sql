@@ -143,8 +143,10 @@ SELECT currency, SUM(amount) FROM voids GROUP BY currency ORDER BY currency
 SELECT currency, SUM(amount) FROM refunds GROUP BY currency ORDER BY currency
 
 -- name: page_authorize
+-- A prepayment is listed only as a capture, which has the same reference.
 SELECT rowid, key, reference, amount, currency, at FROM authorizations
-WHERE rowid > :after AND at >= :since ORDER BY rowid LIMIT :limit
+WHERE rowid > :after AND at >= :since AND reference NOT IN (SELECT reference FROM captures)
+ORDER BY rowid LIMIT :limit
 
 -- name: page_capture
 SELECT rowid, key, reference, amount, currency, at FROM captures

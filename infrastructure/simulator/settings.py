@@ -105,6 +105,7 @@ class Behavior(StrictModel):
 
     - `one_capture`: the first capture releases the rest of its authorization, as with many real gateways.
     - `one_use`: a payment method can be charged only once per order, and the gateway reports this.
+    - `prepaid_share`: orders that the checkout has charged, so that an authorization returns `captured`.
     - `pending_share`: payment, carrier and warehouse operations that stay `pending` for `pending_ms`.
     - `short_share`: picks with one unit missing.
     - `sample_labels`: return a printable label. The ledger then stores it, including the address.
@@ -135,6 +136,7 @@ class Behavior(StrictModel):
     authorization_ttl_s: Seconds = 7 * 86_400.0
     one_capture: bool = False
     one_use: bool = False
+    prepaid_share: Probability = 0.0
     pending_share: Probability = 0.0
     pending_ms: Milliseconds = 60_000
     key_ttl_s: Seconds = 86_400.0

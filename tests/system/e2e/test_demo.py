@@ -37,6 +37,7 @@ def test_all_orders_close_and_totals_match(finished_demo: tuple[Program, dict[st
     assert report["people"]["released"]  # type: ignore[index]
     assert all(report["people"][name] for name in EDITS)  # type: ignore[index]
     assert report["faults"]
+    assert {"prepaid", "paid elsewhere", "partly paid elsewhere", "authorized"} <= set(report["sales"]["orders"])  # type: ignore[index]
 
 
 def test_demo_includes_delivered_cancelled_and_voided_orders(finished_demo: tuple[Program, dict[str, object]]) -> None:
