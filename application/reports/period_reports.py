@@ -235,7 +235,9 @@ class _MoneyMovement(NamedTuple):
 
 
 def _money_movements(before: Payment, after: Payment) -> Iterator[_MoneyMovement]:
-    for reference in after.references():
+    # A sync can record a refund before the capture of the same payment.
+    refunded_payments = [refund.payment for refund in after.external_refunds.values()]
+    for reference in dict.fromkeys([*after.references(), *refunded_payments]):
         if captured := after.captured_on(reference) - before.captured_on(reference):
             yield _MoneyMovement("capture", reference, captured=captured)
         if refunded := after.refunded_on(reference) - before.refunded_on(reference):

@@ -1,4 +1,4 @@
-"""Test that the payments report matches Stripe's totals, including changes made directly in Stripe."""
+"""Test that the payments and sales reports match Stripe's totals, including changes made directly in Stripe."""
 
 from datetime import UTC, date
 
@@ -8,12 +8,14 @@ from orderwright.application.reconcile.provider_payments import ProviderReconcil
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.period_reports import payment_rows
 from tests.kit.payments.scenario import run
+from tests.kit.reports import sales
 
 
 @pytest.mark.parametrize(
     ("history", "expected"),
     [
         ("manual: submit; capture; poll; ship", ("capture", "provider")),
+        ("automatic: stripe_refund 500; submit; release; ship", ("refund", "provider")),
         ("automatic: submit; cancel", ("capture", "checkout")),
         ("automatic: submit; ship; stripe_refund 500; poll", ("refund", "provider")),
         ("manual: submit; ship; stripe_refund 500; poll; settle_refund failed; poll", ("refund_failed", "provider")),
@@ -32,3 +34,4 @@ def test_totals_equal_the_reconciled_totals_at_stripe(history, expected):
     assert sum(row.captured for row in rows) * 100 == sum(payment.captured for payment in actual)
     assert sum(row.refunded for row in rows) * 100 == sum(payment.refunded for payment in actual)
     assert sum(row.charged_back for row in rows) * 100 == sum(it["amount"] for it in scenario.account.all("dispute"))
+    assert sum(total for (total,) in sales(store, "total")) == sum(row.net for row in rows) * 100
