@@ -181,7 +181,8 @@ class TableOrder(ExportedOrder):
             self._add_row_charges(amounts, rows)
         itemized_tax = amounts.tax + amounts.shipping_tax + sum([line.tax for line in amounts.lines])
         amounts.tax = self._sum(order, column("tax")) or itemized_tax
-        if self._fields.get("tax") or (amounts.tax and layout.line.get("shipping_tax")):  # it covers the whole order
+        has_row_taxes = layout.line.get("shipping_tax") and any(_texts(row, layout.line).get("tax") for row in rows)
+        if self._fields.get("tax") or has_row_taxes:  # either covers the whole order
             amounts.stated_tax = amounts.tax
         return amounts
 

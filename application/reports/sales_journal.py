@@ -14,6 +14,7 @@ goods ship after such a refund, an `adjustment` entry reduces their sale. Amount
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -26,7 +27,7 @@ from orderwright.domain.order import PaidElsewhere
 from orderwright.domain.process import MoneyOwedSettled, OrderView, extend
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import Balance, balance
-from orderwright.domain.process.payments.capture_amounts import gross_value
+from orderwright.domain.process.payments.capture_amounts import incurs_fees
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units, by_line
@@ -87,6 +88,7 @@ def entries(order_id: str, history: Iterable[RecordedEvent]) -> Iterator[tuple[R
 class _Refund(NamedTuple):
     """An approved refund, and the part of it that the customer has got."""
 
+    at: datetime
     units: Sequence[Units]
     shipping: int
     approved: int
@@ -99,6 +101,7 @@ class _Journal:
     def __init__(self) -> None:
         self._sold = Amounts()
         self._reduced = Amounts()
+        self._unitemized = 0  # the part of `_reduced` that refunds without goods have caused
         self._has_sold_shipping = False
         self._paid_elsewhere = 0
         self._refunded = 0
@@ -152,8 +155,7 @@ class _Journal:
         prices = Prices(view)
         units = by_line(units for each in view.fulfillments.values() if each.handed_over for units in each.units)
         sold = prices.of_units(units)
-        is_charged = gross_value(view.placed, units) > sold.total
-        self._has_sold_shipping |= is_charged or bool(view.fulfillments[parcel].warehouse())
+        self._has_sold_shipping = incurs_fees(view.placed, units)
         if self._has_sold_shipping:
             sold += prices.shipping + prices.fees
         sold -= Amounts.unitemized(_rounding(view, sold.total))
@@ -174,11 +176,12 @@ class _Journal:
         sold = self._sold
         if not (sold.total and (money.returned or view.returns.credits)):
             return Amounts()
-        itemized = self._itemized(view, money)
-        unshipped = money.goods - _rounding(view, money.goods) - sold.total
-        due_for_shipped = max(0, money.due - unshipped)
-        prepayment = max(0, money.paid + money.written_off + due_for_shipped - sold.total)
-        rest = max(0, money.returned - itemized.total - prepayment)
+        refunds = _approved_refunds(view, min(self._repaid_refunds, money.repaid))
+        itemized = self._itemized(view, refunds)
+        # Once a refund by amount has reduced the sales, a later payment cannot make it the refund of a prepayment.
+        by_amount = sum([refund.paid for refund in refunds if not (refund.units or refund.shipping)])
+        rest = max(min(self._unitemized, by_amount), money.returned - itemized.total - self._prepayment(view, money))
+        self._unitemized = rest
         if itemized.total + rest >= sold.total:  # a full refund covers everything, although it may name nothing
             return sold
         if itemized.total + rest - self._reduced.total == self._new_shop_refund.total and rest:
@@ -189,18 +192,27 @@ class _Journal:
         in_shop = self._shop_refunds.fraction(with_tax, self._shop_refunds.total)
         return itemized + replace(in_shop, other=with_tax - in_shop.tax) + Amounts.unitemized(rest - with_tax)
 
-    def _itemized(self, view: OrderView, money: Balance) -> Amounts:
+    def _prepayment(self, view: OrderView, money: Balance) -> int:
+        """Return the money that paid for no shipped goods, whether or not it has gone back."""
+        unshipped = money.goods - _rounding(view, money.goods) - self._sold.total
+        due_for_shipped = max(0, money.due - unshipped)
+        return max(0, money.paid + money.written_off + due_for_shipped - self._sold.total)
+
+    def _itemized(self, view: OrderView, refunds: Sequence[_Refund]) -> Amounts:
         """Return the paid part of the refunds that name what they cover. A fee or deduction counts as `other`."""
         prices = Prices(view)
         total = Amounts()
         earlier = Counter[int]()
-        for refund in _approved_refunds(view, min(self._repaid_refunds, money.repaid)):
+        with_fees = [(credit.at, by_line(credit.units)) for credit in view.returns.credits if credit.order_fees]
+        for refund in refunds:
             units = earlier + by_line(refund.units)
             goods = prices.of_units(units) - prices.of_units(earlier)
             earlier = units
             if not (refund.units or (refund.shipping and self._has_sold_shipping)):
                 continue
             covered = goods + prices.shipping if refund.shipping else goods
+            if (refund.at, by_line(refund.units)) in with_fees:
+                covered += prices.fees
             whole = covered + Amounts.unitemized(refund.approved - covered.total)
             total += whole.fraction(refund.paid, refund.approved)
         return total
@@ -224,16 +236,16 @@ def _approved_refunds(view: OrderView, repaid: int) -> list[_Refund]:
         if part.refund:
             outside[part.refund] = (part.amount.amount, paid)
         else:
-            found.append((part.at, _Refund(part.units, part.shipping, part.amount.amount, paid)))
+            found.append(_Refund(part.at, part.units, part.shipping, part.amount.amount, paid))
     for number, refund in view.payment.refunds.items():
         approved, paid = outside.get(number, (0, 0))
         approved += refund.amount()
-        paid += refund.amount() - sum([share.amount.amount for share in refund.shares.values() if share.is_unsent()])
+        paid += refund.amount_in("pending", "refunded", "elsewhere")
         if approved and refund.approved_at and not refund.automatic:
-            found.append((refund.approved_at, _Refund(refund.units, refund.shipping, approved, paid)))
+            found.append(_Refund(refund.approved_at, refund.units, refund.shipping, approved, paid))
     fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
-    found += [(credit.at, _Refund(credit.units, credit.shipping, 0, 0)) for credit in fully_deducted]
-    return [refund for _, refund in sorted(found, key=lambda item: item[0])]
+    found += [_Refund(credit.at, credit.units, credit.shipping, 0, 0) for credit in fully_deducted]
+    return sorted(found, key=lambda refund: refund.at)
 
 
 def _type_of(entry: Entry) -> str:

@@ -43,8 +43,8 @@ class Checkout:
     def prepaid(self, order: Mapping[str, Any]) -> dict[str, Any]:
         """Charge a card, and return the order with its payment token."""
         fields = {"amount": str(order["total"]), "currency": order["currency"].lower(), "confirm": "true"}
-        card = {"payment_method": "pm_card_visa", "payment_method_types[]": "card"}
-        return {**order, "payment": {"token": self._post("payment_intents", fields | card)["id"]}}
+        intent = self._post("payment_intents", fields | {"payment_method": "pm_card_visa"})
+        return {**order, "payment": {"token": intent["id"]}}
 
     def sums(self) -> dict[str, dict[str, int]]:
         """Return the authorized, captured, voided and refunded totals per currency, in minor units."""

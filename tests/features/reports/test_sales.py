@@ -183,3 +183,32 @@ def test_an_amount_that_the_gateway_cannot_collect_is_no_sale(shop):
     shop.submit(amount_step=100)
     shop.ship()
     assert sales(shop.store, "goods shipping other total") == [(4000, 499, -99, 4400)]
+
+
+def test_refunds_before_shipping_reduce_the_sales_only_when_the_goods_ship(prepaid):
+    prepaid.do(c.RefundOrder("o1", shipping=True))
+    prepaid.do(c.RefundOrder("o1", amount=500))
+    prepaid.do(c.CancelOrder("o1", lines={2: 1}))
+    assert sales(prepaid.store, "type total refunded") == [("prepayment_refund", 0, n) for n in (490, 500, 5350)]
+    prepaid.ship()
+    assert sales(prepaid.store, PARTS)[3:] == [
+        ("shipment", 2000, 412, 0, 458, 0, 2870),
+        ("adjustment", 0, -412, 0, -78, -500, -990),
+    ]
+
+
+def test_the_payment_for_an_edit_does_not_undo_an_earlier_refund(shop):
+    shop.order(line("cup", 2000), line("vase", 3000), shipping=0, total=5000)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=500))
+    shop.do(c.EditOrder("o1", add=[NewLine(sku="vase", quantity=1, amount=3000)], paid_by="Transfer"))
+    shop.take_back("o1", {1: 1}, fee=1000, earlier_refunds="ignore")
+    shop.do(c.SettleMoneyOwed("o1", item="outside-1000", note="transferred"))
+    assert sales(shop.store, "type total") == [("shipment", 2000), ("refund", -500), ("refund", -1000)]
+
+
+def test_refunded_order_fees_have_their_column(shop):
+    shop.order(line("cup", 2000), shipping=490, fees=[{"name": "Wrapping", "amount": 300}], total=2790)
+    shop.ship(outcome="lost")
+    shop.do(c.ResolveParcel("o1", parcel=1, resolution="refund", order_fees=True))
+    assert sales(shop.store, "goods shipping fees other")[1:] == [(-2000, 0, -300, 0)]
