@@ -1,5 +1,6 @@
 """Write the events that a command produced to the event store."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from orderwright.application.ports.store import AppendRequest, EventStore, Meta,
 from orderwright.domain.errors import VersionConflict
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.stock import StockBackordered
 from orderwright.domain.streams import order_id_of
 
 
@@ -25,12 +27,22 @@ def requests_for(
     change: Transition, linked: Mapping[str, OrderView], policy: Policy, meta: Meta, stock_versions: Mapping[str, int]
 ) -> list[AppendRequest]:
     """Return the request for the command's order, then one per linked order. Append them in one transaction."""
-    own = [(stream, event) for stream, event in change.events if order_id_of(stream) not in linked]
+    new_orders = {order_id for order_id, view in linked.items() if not view.order.placed}
+
+    def owner(stream: str, event: object) -> str | None:
+        """Store a new order's queue entries with it, so that no event names the order before its `OrderPlaced`."""
+        if isinstance(event, StockBackordered) and event.order_id in new_orders:
+            return event.order_id
+        return order_id_of(stream)
+
+    own = [(stream, event) for stream, event in change.events if owner(stream, event) not in linked]
+    appended = Counter(stream for stream, _ in own)
     requests = [request_for(Transition(change.before, own, change.after), policy, meta, stock_versions)]
     for order_id, view in sorted(linked.items()):
-        changes = tuple((stream, (event,)) for stream, event in change.events if order_id_of(stream) == order_id)
+        changes = tuple((stream, (event,)) for stream, event in change.events if owner(stream, event) == order_id)
+        versions = {name: stock_versions[name] + appended[name] for name, _ in changes if name in stock_versions}
         linked_meta = replace(meta, command_id=f"linked:{order_id}:{meta.command_id}", correlation_id=order_id)
-        requests.append(request_for(Transition.of(view, changes), policy, linked_meta, {}))
+        requests.append(request_for(Transition.of(view, changes), policy, linked_meta, versions))
     return requests
 
 

@@ -35,7 +35,7 @@ class ActionName(StrEnum):
     RECORD_PAID_ELSEWHERE = auto()
     WRITE_OFF_PAYMENT = auto()
     REFUND_AMOUNT = auto()
-    REFUND_UNITS = auto()
+    REFUND_UNITS = auto()  # only in items that earlier releases stored
     REFUND_ALL = auto()
     WITHDRAW_REFUND = auto()
     REVIEW_FAILED_REFUNDS = auto()
@@ -93,10 +93,10 @@ class Condition(StrEnum):
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
     PAID_ELSEWHERE = auto()
-    NOT_CAPTURED = auto()
+    NOT_CAPTURED = auto()  # only in items that earlier releases stored
     GOODS_ARE_BACK = auto()
     UNRELATED_REFUND_AND_GOODS_BACK = auto()
-    NOT_CAPTURED_AND_GOODS_BACK = auto()
+    NOT_CAPTURED_AND_GOODS_BACK = auto()  # only in items that earlier releases stored
     ORIGINAL_ARRIVED = auto()
 
     @property

@@ -454,3 +454,18 @@ def test_an_order_with_only_unfulfilled_virtual_lines_left_is_listed(connect_in_
     shop.fake.set_quantity(order, "TEA", 0)
     shop.settle()
     assert "has no goods left to ship, but is still open" in shop.problems(order)[-1]
+
+
+@only_woocommerce
+def test_a_refund_in_the_shop_does_not_cover_a_parcel_that_shipped_later(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 3})
+    shop.fake.refund(order, amount=1000)
+    shop.settle()
+    shop.execute(c.ReleaseOrder, order, name="shop-1")
+    shop.settle()
+    shop.execute(c.ShipParcel, order, parcel=1, lines={1: 1}, tracking="T1")
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="lost", correct=True)
+    shop.settle()
+    shop.follow_advice(order, kinds={"undelivered"})
+    assert [refund.amount.amount for refund in shop.view(order).process.outside_refunds] == [995]

@@ -27,7 +27,7 @@ def test_the_customer_of_a_lost_parcel_is_compensated_once(shop, seed):
     clerk = Clerk(shop, random=Random(seed))
     assert clerk.work_through("o1") == []
     [(action, _)] = clerk.done
-    assert shop.amounts("refunds") == ([] if action.name is ActionName.RESHIP_PARCEL else [4000])
+    assert shop.amounts("refunds") == ([] if action.name is ActionName.RESHIP_PARCEL else [4499])
     assert shop.violations() == []
 
 

@@ -117,7 +117,9 @@ def test_a_refund_after_shipment_holds_the_replacement(operator, submit):
     assert len(shipments(operator)) == len(shipped)
     [item] = operator.items()
     assert "check the original order #1051" in item.problem
-    operator.run(item.command)
+    assert item.command == "orderwright orders show '#1051'"
+    [release] = [action for action in item.actions if action.when == "unrelated_refund"]
+    operator.run(release.command)
     assert len(shipments(operator)) > len(shipped)
 
 

@@ -107,7 +107,7 @@ RESHIP = c.ResolveParcel("o1", problem="lost", resolution="replace")
 CANCELLED_REPLACEMENT = then(picking, c.ShipParcel("o1", tracking="T1"), RESHIP, c.CancelOrder("o1-R1"))
 OTHER_STOCK = {"warehouse": "south", "sku": "pot"}
 TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1")
-REFUND_TERMS = {"resolution": "none", "fee": 100, "shipping": True, "earlier_refunds": "deduct"}
+REFUND_TERMS = {"resolution": "none", "fee": 100, "shipping": True, "order_fees": True, "earlier_refunds": "deduct"}
 REPLACEMENT_TERMS = {"skus": {1: "pot"}, "address": MOVED, "replacement_id": "other"}
 
 
