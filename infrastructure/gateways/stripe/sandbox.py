@@ -7,6 +7,7 @@ from uuid import uuid4
 from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped, Observation
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.streams import fulfillment_id
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
 from orderwright.infrastructure.gateways.stripe.authorization import Authorizer
 from orderwright.infrastructure.gateways.stripe.client import Client, Fields, KeyRefused, require_success
@@ -62,7 +63,7 @@ class StripeSandbox:
             )
             authorized = runner.expect(request, outside.PaymentAuthorized)
             capture = outside.CapturePayment(
-                key=f"{order}+{parcel}:capture:1",
+                key=f"{fulfillment_id(order, parcel)}:capture:1",
                 authorization=authorized.reference,
                 amount=runner.money(_PARCEL_VALUE),
                 last=unpaid == _PARCEL_VALUE,

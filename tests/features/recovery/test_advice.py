@@ -108,10 +108,9 @@ def test_a_lost_order_shows_the_money_that_stripe_has_moved(open_shop, kind):
     shop.submit(payment_token=shop.token(kind))
     shop.do(c.RefundOrder("o1", amount=500))
     shop.restore(backup)
-    [payment], [refund] = shop.stripe.all("payment_intent"), shop.stripe.all("refund")
-    detail = (
-        f"authorize EUR 44.99 ({payment['id']}), capture EUR 44.99 ({payment['id']}), refund EUR 5.00 ({refund['id']})"
-    )
+    [charge], [refund] = shop.stripe.all("charge"), shop.stripe.all("refund")
+    payment = charge["payment_intent"]
+    detail = f"authorize EUR 44.99 ({payment}), capture EUR 44.99 ({payment}), refund EUR 5.00 ({refund['id']})"
     assert shop.recover() == {"o1": ("lost", detail)}
 
     shop.stripe.set_status(refund["id"], "failed")
@@ -126,7 +125,7 @@ def test_a_lost_order_shows_no_money_that_stripe_has_not_moved(open_shop):
     card = shop.stripe.post("payment_methods/pm_card_chargeCustomerFail/attach", {"customer": customer})["id"]
     shop.submit("declined", payment_token=f"{customer}/{card}")
     shop.restore(backup)
-    authorized, declined = (intent["id"] for intent in shop.stripe.all("payment_intent"))
+    authorized, declined = (charge["payment_intent"] for charge in shop.stripe.all("charge"))
     outcomes = shop.recover()
     assert outcomes["o1"] == ("lost", f"authorize EUR 44.99 ({authorized})")
     assert outcomes["declined"] == ("lost", f"authorize ({declined})")
