@@ -54,21 +54,19 @@ def unused_credit(view: OrderView) -> int:
 
 
 def _refunded_credit(view: OrderView) -> int:
-    """Return the credit that a worker has refunded, so that goods which an edit adds later cannot use it."""
-    payment = view.payment
-    refused = {
-        capture_id(view.order_id, edit.request.number)
-        for edit in view.order.edits
-        if edit.refusal and edit.refusal.reason != "lost"
-    }
-    credit = payment.external_captures.keys() - refused
-    return sum(
-        share.amount.amount
-        for number, capture, share in payment.shares()
-        if payment.refunds[number].automatic
-        and capture in credit
-        and share.amount.currency == view.placed.total.currency
-    )
+    """Return the credit that a worker had refunded before the latest edit, so that its added goods cannot use it."""
+    edits = view.order.edits
+    edited_at = max((edit.applied_at for edit in edits if edit.applied_at and edit.request.lines), default=None)
+    if edited_at is None:
+        return 0
+    refused = [edit.request.number for edit in edits if edit.refusal and edit.refusal.reason != "lost"]
+    credit = view.payment.external_captures.keys() - {capture_id(view.order_id, number) for number in refused}
+    total = 0
+    for refund in view.payment.refunds.values():
+        is_earlier = refund.approved_at is not None and refund.approved_at <= edited_at
+        if refund.automatic and is_earlier and refund.currency() == view.placed.total.currency:
+            total += sum(share.amount.amount for capture, share in refund.shares.items() if capture in credit)
+    return total
 
 
 def unapplied_surcharges(view: OrderView) -> int:
