@@ -11,6 +11,7 @@ TRUNCATE order_summary_v1, pipeline_counts_v1;
 ALTER TABLE order_summary_v1
     ADD COLUMN paid bigint NOT NULL,
     ADD COLUMN returned bigint NOT NULL,
-    ADD COLUMN payment_phase text NOT NULL;
+    ADD COLUMN payment_phase text NOT NULL,
+    ADD COLUMN is_payment_routine boolean NOT NULL;
 
 UPDATE checkpoints SET position = 0 WHERE model = 'order_summary' AND position IS NOT NULL;

@@ -1,8 +1,8 @@
 """The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels.
 
 `paid` and `returned` are those of the order's balance. Computing a balance needs the order's whole history, which is
-too slow for every event. So the handlers add up the routine payments, and `project` reads the balance again after any
-other event that can change it, such as a refund.
+too slow for every event. So the handlers add up the routine payments. From an order's first other event about money,
+such as a refund, `project` reads the balance whenever it may have changed.
 """
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
@@ -87,6 +87,7 @@ class OrderSummary:
     paid: int
     returned: int
     payment_phase: PaymentPhase
+    is_payment_routine: bool
 
 
 def project(
@@ -105,6 +106,7 @@ def project(
             raise Poison(f"{envelope.stream}: found a {kind.__name__} event for an order that was never placed")
         elif kind not in _PAYLOAD_IGNORED:
             if kind in _BALANCE_EVENTS and not _is_routine(rows[subject], envelope.event):
+                rows[subject].is_payment_routine = False
                 stale_balances.add(subject)
             _apply(rows[subject], envelope)
     for view in load_views(sorted(stale_balances)) if stale_balances else ():
@@ -224,6 +226,7 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         paid=placed.settled_elsewhere(),
         returned=0,
         payment_phase="none",
+        is_payment_routine=True,
     )
 
 
@@ -290,6 +293,8 @@ def _closed(row: OrderSummary, event: orders.OrderClosed | orders.OutcomeCorrect
 
 def _is_routine(row: OrderSummary, event: object) -> bool:
     """Return whether `paid` and `returned` stay right without reading the balance. `row` precedes the event."""
+    if not row.is_payment_routine:
+        return False
     match event:
         case payments.Authorized():
             return row.payment_phase != "prepaid" and not edit_of(event)
@@ -298,7 +303,7 @@ def _is_routine(row: OrderSummary, event: object) -> bool:
         case payments.Voided():
             return row.payment_phase != "prepaid"
         case ShopOrderRead():
-            return row.paid >= row.total and not (event.is_unpaid or event.explained or row.returned)
+            return not event.is_unpaid
         case _:
             return False
 
@@ -402,7 +407,7 @@ def _payment_status(row: OrderSummary) -> str:  # noqa: PLR0911 - one case per s
 
 
 def _is_fully_charged(row: OrderSummary) -> bool:
-    if row.paid >= row.total:
+    if row.paid >= row.total or row.outcome:
         return True
     if row.units_shipped + row.units_cancelled < row.units:
         return False
@@ -571,6 +576,7 @@ _BALANCE_EVENTS = frozenset[type[Any]](
     *(payments.AuthorizationDeclined, payments.AuthorizationExpiring, payments.CaptureFailed, payments.VoidFailed),
     *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.OutcomeUnknown),
     *(payments.FraudAlertOpened, payments.FraudAlertClosed),
+    *(payments.AuthorizationExpiryEstimated, payments.AuthorizationExpiryWarned),
 }
 """The events that can change what the customer has paid or got back."""
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_BALANCE_EVENTS, *_CHANGES, *_PARCEL_CHANGES})

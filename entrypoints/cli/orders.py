@@ -96,7 +96,8 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
 
 
 def _summary_row(summary: "OrderSummary") -> dict[str, Any]:
-    return {name: value for name, value in asdict(summary).items() if name != "payment_phase"}
+    internal = {"payment_phase", "is_payment_routine"}
+    return {name: value for name, value in asdict(summary).items() if name not in internal}
 
 
 def status_name(stored: str) -> str:

@@ -7,7 +7,8 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
     s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
-    s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event, s.paid, s.returned, s.payment_phase,
+    s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
+    s.paid, s.returned, s.payment_phase, s.is_payment_routine,
     ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, '')]
         FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
         || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject]

@@ -155,8 +155,8 @@ def summary_after_each_event(shop, order):
 
 
 @pytest.mark.parametrize("settings", [STAFF, {}], ids=["unshipped", "shipped"])
-def test_the_payment_status_follows_the_refunds_in_the_shop(connect, settings):
-    shop = connect(settings=settings)
+def test_the_payment_status_follows_the_refunds_in_the_shop(connect_in_memory, settings):
+    shop = connect_in_memory(settings=settings)
     order = shop.order()
     total = shop.view(order).placed.total.amount
     assert summary_after_each_event(shop, order).payment == "paid"
@@ -173,17 +173,27 @@ def test_the_payment_status_follows_the_refunds_in_the_shop(connect, settings):
     assert summary.paid == summary.returned == total
 
 
+@only_woocommerce
+def test_the_summary_counts_a_refund_from_before_the_import(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.fake.checkout({"CUP": 1})
+    shop.fake.refund(order, {"CUP": 1}, with_quantities=False)
+    shop.fake.change_variant(order, "CUP", "TEA")
+    shop.settle()
+    assert summary_after_each_event(shop, order).returned == 995
+
+
 @pytest.mark.parametrize(("sender", "emails"), [("orderwright", 1), ("shop", 0)])
-def test_a_refund_of_cancelled_units_gets_an_email_unless_the_shop_sends_them(connect, sender, emails):
-    shop = connect(settings=STAFF, emails=sender)
+def test_a_refund_of_cancelled_units_gets_an_email_unless_the_shop_sends_them(connect_in_memory, sender, emails):
+    shop = connect_in_memory(settings=STAFF, emails=sender)
     order = shop.order({"CUP": 2})
     shop.fake.refund(order, {"CUP": 1})
     shop.settle()
     assert shop.emails().count("refunded") == emails
 
 
-def test_the_advice_releases_first_until_the_refunds_reach_the_price_of_a_unit(connect):
-    shop = connect(settings=STAFF)
+def test_the_advice_releases_first_until_the_refunds_reach_the_price_of_a_unit(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     order = shop.order({"CUP": 2})  # EUR 9.95 each
     for _ in range(2):
         shop.fake.refund(order, amount=500)

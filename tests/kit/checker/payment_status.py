@@ -57,7 +57,7 @@ def _repaid(events: list[Event]) -> int:
     return by_shop + max(0, min(by_staff, _total(settlements) - explained))  # staff may record the shop's refund too
 
 
-def _status(model: OrderModel, events: list[Event], paid: int, returned: int) -> str:
+def _status(model: OrderModel, events: list[Event], paid: int, returned: int) -> str:  # noqa: PLR0911 - one case per status
     parcels = model.parcels.values()
     for status in ("unpaid", "written_off"):
         if any(parcel.money == status for parcel in parcels):
@@ -69,13 +69,17 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int) ->
     is_released = model.voided == model.authorized if authorizations else model.has_void
     # Until the order's own payment is used, the refund of an edit's payment does not change the status.
     ignored = 0 if is_used or is_released or model.outcome else sum(model.surcharges.values())
+    total = model.placed["total"]["amount"]
+    if is_used and sum((model.captured | model.surcharges).values()) - returned > total:
+        return "overcharged"
     if paid and returned > ignored:
         return "refunded" if returned >= paid else "partially_refunded"
     if not is_used:
         return "voided" if is_released else "authorized" if authorizations else "none"
-    if paid >= model.placed["total"]["amount"]:
+    if paid >= total:
         return "paid"
     if any(in_advance[-1:]):
         return "paid" if paid else "voided" if model.outcome == "cancelled" else "authorized"
     is_open = sum(model.captured.values()) + settled < (model.authorized or 0) - model.voided
-    return "partially_paid" if is_open or model.ordered - model.cancelled - model.shipped() else "paid"
+    unshipped = model.ordered - model.cancelled - model.shipped()
+    return "partially_paid" if (is_open or unshipped) and not model.outcome else "paid"

@@ -439,6 +439,10 @@ def _refunded_externally(model: OrderModel, event: Event) -> None:
     model.refunded_externally += event.data["amount"]["amount"]
 
 
+def _external_refund_failed(model: OrderModel, event: Event) -> None:
+    model.refunded_externally -= event.data["amount"]["amount"]
+
+
 def _capture_failed(model: OrderModel, event: Event) -> None:
     model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = "unpaid"
     model.unknown = False
@@ -551,6 +555,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "Captured": _captured,
     "CapturedExternally": _captured_externally,
     "RefundedExternally": _refunded_externally,
+    "ExternalRefundFailed": _external_refund_failed,
     "CaptureFailed": _capture_failed,
     "ParcelSettled": _settled,
     "Voided": _voided,

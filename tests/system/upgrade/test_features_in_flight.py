@@ -277,6 +277,8 @@ def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, t
             assert set() < key_paths(output) <= key_paths(after[command]), command
         for row in before["orders list"]:  # the packer now answers for a changed parcel that has not left
             row["stuck"] = [tag for tag in row["stuck"] if tag != "check parcel 1"]
+            if row["payment"] == "authorized" and not row["authorized"]:  # the customer paid in the shop
+                row["payment"] = "paid"
         for command in SAME_VALUES:
             assert differences(before[command], after[command]) == [], command
         new.run("orders release SWAPPED")

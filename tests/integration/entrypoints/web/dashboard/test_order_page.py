@@ -41,10 +41,10 @@ MANY_ORDERS = """
 INSERT INTO order_summary_v1 (order_id, customer_id, country, currency, payment, fulfillment, holds, stage, outcome,
     cancelling, failed_steps, total, authorized, captured, voided, lines, units, units_cancelled, units_backordered,
     units_shipped, units_delivered, parcels, parcel_details, placed_at, updated_at, placed_position, position, last_event,
-    paid, returned, payment_phase)
+    paid, returned, payment_phase, is_payment_routine)
 SELECT 'o' || n, 'c', 'DE', 'EUR', payment, fulfillment, '{}', stage, CASE stage WHEN 'closed' THEN 'delivered' END,
     false, '{}', 1, 1, 1, 0, 1, 1, 0, (stage = 'backordered')::int, 0, 0, 0, '[]', now(), now(), n, n, 'OrderPlaced',
-    1, 0, 'charging'
+    1, 0, 'charging', true
 FROM generate_series(1, %(orders)s) AS n
 JOIN (VALUES
     (0, 0.001, 'authorized', 'backordered', 'backordered'), (0.001, 0.002, 'authorized', 'unfulfilled', 'held'),

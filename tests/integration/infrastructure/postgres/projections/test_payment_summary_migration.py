@@ -46,7 +46,9 @@ def test_the_projector_recomputes_every_summary_after_the_balance_columns_are_ad
     rows = "SELECT s.*, c.orders FROM order_summary_v1 s JOIN pipeline_counts_v1 c USING (stage)"
     with psycopg.connect(database, autocommit=True) as connection:
         [expected] = connection.execute(rows).fetchall()
-        connection.execute("ALTER TABLE order_summary_v1 DROP paid, DROP returned, DROP payment_phase")
+        connection.execute(
+            "ALTER TABLE order_summary_v1 DROP paid, DROP returned, DROP payment_phase, DROP is_payment_routine"
+        )
         connection.execute(WRITE_LEGACY_VALUES)
         connection.execute(next((ROOT / "migrations").glob("*_order_summary_balance.sql")).read_bytes())
         catch_up(database)
