@@ -85,6 +85,9 @@ def payment_totals(store: EventReader) -> dict[str, Totals]:
                 sums["authorized"][amount.currency] += amount.amount
             case payments.Captured(amount=amount):
                 sums["captured"][amount.currency] += amount.amount
+            case payments.CapturedExternally(amount=amount, from_authorization=recorded_before):
+                sums["authorized"][amount.currency] += amount.amount - recorded_before
+                sums["captured"][amount.currency] += amount.amount
             case payments.Voided(amount=amount, reference=reference) if reference:  # otherwise the capture released it
                 sums["voided"][amount.currency] += amount.amount
             case payments.Refunded(amount=amount):

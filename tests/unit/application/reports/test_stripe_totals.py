@@ -15,7 +15,7 @@ from tests.kit.reports import sales
     ("history", "expected"),
     [
         ("manual: submit; capture; poll; ship", ("capture", "provider")),
-        ("automatic: stripe_refund 500; submit; release; ship", ("refund", "provider")),
+        ("automatic: stripe_refund 500; lose_response; submit; poll; release; ship", ("refund", "provider")),
         ("automatic: submit; cancel", ("capture", "checkout")),
         ("automatic: submit; ship; stripe_refund 500; poll", ("refund", "provider")),
         ("manual: submit; ship; stripe_refund 500; poll; settle_refund failed; poll", ("refund_failed", "provider")),

@@ -64,4 +64,6 @@ def test_pages_and_downloads_use_the_time_zone(make_dashboard):
     assert all(f", {clock}" in shown for clock, _, shown in times)
     [row] = csv.DictReader(admin.get("/reports?report=payments&from=2020-01-01").text.splitlines())
     assert (row["order_id"], row["net"], row["recorded_at"][-6:]) == ("o1", "44.99", "+09:00")
+    [sale] = csv.DictReader(admin.get("/reports?report=sales&from=2020-01-01").text.splitlines())
+    assert (sale["total"], sale["tax"], sale["payment_method"]) == (row["net"], "", "gateway")
     assert 'id="error-from"' in admin.get("/reports?report=payments&from=soon").text
