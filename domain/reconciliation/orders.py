@@ -73,7 +73,8 @@ def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:
     groups = defaultdict[tuple[int, str], list[OrderLine]](list)
     for line in placed.lines:
         ordered = _as_ordered(line, lines)
-        submitted = ordered.replaces or ordered.number
+        # A replacement cannot be edited. Its `replaces` names a line of the original order.
+        submitted = ordered.replaces if ordered.replaces and not view.returns.link else ordered.number
         groups[submitted, line.sku].append(line)
     for (submitted, sku), group in groups.items():
         # The units of this SKU in one ordered product: 1, unless the product is a bundle.

@@ -165,6 +165,16 @@ def test_a_period_checks_a_transfer_that_left_before_it(shop):
     assert differences(shop) == differences(shop, since) == []
 
 
+def test_the_replacement_of_a_swapped_line_is_no_difference(shop):
+    shop.fill(cup=9, pot=2, lid=2)
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="lid")]))
+    shop.ship(outcome="lost")
+    shop.do(c.ResolveParcel("o1", resolution="replace"))
+    shop.ship("o1-R1")
+    assert differences(shop) == []
+
+
 @pytest.mark.parametrize("seed", range(4))
 def test_correct_orders_and_transfers_are_no_difference(seed):
     warehouse = Warehouse(seed)
