@@ -42,6 +42,7 @@ from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.tracking import awaits_reallocation, final_check_ordinal, poll_ordinals
+from orderwright.domain.process.stock.allocation import split_physical_and_digital
 from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number
 
@@ -320,10 +321,13 @@ def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _needs_reauthorization(view: OrderView) -> bool:
-    """Return whether the authorization has lapsed while parcels, shipped or not, are still unpaid."""
-    if view.payment.lapsed and not view.order.plans:
-        return bool(view.order.to_plan())  # the first allocation delivers the digital lines
-    return view.payment.lapsed and any(
+    """Return whether the authorization has lapsed while downloads or parcels, shipped or not, are still unpaid."""
+    if not view.payment.lapsed:
+        return False
+    physical, digital = split_physical_and_digital(view.order)
+    if digital or (physical and not view.order.plans):  # the next allocation delivers the digital lines
+        return True
+    return any(
         not parcel.stood_down and not view.payment.is_paid(fulfillment_id(view.order_id, number))
         for number, parcel in view.fulfillments.items()
     )

@@ -22,6 +22,7 @@ from orderwright.domain.process.edits.rules import amount_due
 from orderwright.domain.process.edits.steps import conclude_surcharge
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
+from orderwright.domain.values import OrderLine
 from tests.kit.shop.pipeline import step_once
 from tests.kit.shop.shop import Shop
 from tests.kit.views import view_after
@@ -474,3 +475,16 @@ def test_a_late_response_does_not_change_the_captured_payment_of_an_edit(open_sh
     capture = JobKey("o1", Step.SURCHARGE, part=1, ordinal=view.payment.surcharges[1].calls)
     result = conclude_surcharge(view, capture, Refused(code="late"), steps.Context(now=shop.store.now()))
     assert result.changes == ()
+
+
+def test_a_swap_to_a_download_is_charged_after_a_capture_has_used_up_the_authorization(open_shop):
+    shop = open_shop("saved card")
+    lines = (
+        OrderLine(number=1, sku="ebook", quantity=1, amount=1000, digital=True),
+        OrderLine(number=2, sku="vase", quantity=2, amount=3000),
+    )
+    shop.submit("o2", lines=lines, payment_token=shop.token("saved card"))
+    shop.do(c.EditOrder("o2", swap=[c.Swap(line=2, sku="ebook", quantity=1)]))
+    assert shop.dead_letters() == {}
+    received, _ = shop.at_stripe()
+    assert sum(received) == 1000 + 1500
