@@ -289,9 +289,14 @@ def refunded_shipping(view: OrderView) -> int:
 def refundable_shipping(view: OrderView) -> int:
     """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
     refundable = view.placed.shipping.amount - refunded_shipping(view)
-    if not refundable:
+    if not refundable or not incurs_fees(view.placed, units_not_cancelled(view)):
         raise CommandRefused(
             "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"
+        )
+    if _awaits_first_parcel(view) and balance(view).due:
+        raise CommandRefused(
+            "the shipping fee is not charged yet; refund it after the payment for the first parcel is captured",
+            field="shipping",
         )
     return refundable
 

@@ -186,6 +186,23 @@ def test_refunded_shipping_is_not_refunded_again_when_only_a_download_remains(sh
     assert (effect.refunded or effect.owed) == eur(9000)
 
 
+@pytest.mark.parametrize("gift_card", [0, TOTAL])
+def test_staff_cannot_refund_the_shipping_that_a_cancellation_has_returned(shop, gift_card):
+    submit(shop, digital="lid", gift_card=gift_card)
+    shop.do(c.CancelOrder("o1"))
+    with pytest.raises(CommandRefused, match="no shipping fee to refund"):
+        shop.do(c.RefundOrder("o1", shipping=True))
+
+
+def test_the_shipping_cannot_be_refunded_from_the_capture_of_a_download(shop):
+    submit(shop, "saved card", digital="lid")
+    with pytest.raises(CommandRefused, match="not charged yet"):
+        shop.do(c.RefundOrder("o1", shipping=True))
+    shop.ship()
+    shop.do(c.RefundOrder("o1", shipping=True))
+    assert refunds(shop) == [SHIPPING]
+
+
 def test_a_full_refund_of_the_shipped_goods_does_not_repeat_the_shipping(shop):
     submit(shop)
     shop.do(c.RefundOrder("o1", shipping=True))
