@@ -163,7 +163,7 @@ def balance(view: OrderView) -> Balance:
         received=gateway.received,
         elsewhere=tuple(_payments_elsewhere(view)),
         refunded=gateway.refunded,
-        repaid=gateway.repaid + _repaid_outside(view, outside),
+        repaid=gateway.repaid - _settled_but_unpaid(view) + _repaid_outside(view, outside),
         lost=gateway.lost,
         disputed=sum(money.amount for money in open_disputes if money.currency == placed.total.currency),
         goods=values.gross_value(placed, values.units_not_cancelled(view)),
@@ -240,6 +240,15 @@ def _payments_elsewhere(view: OrderView) -> Iterator[SettledElsewhere]:
         never_paid = max(0, never_paid - part.amount)
     if view.payment.collected_elsewhere:
         yield SettledElsewhere(by="elsewhere", amount=view.payment.collected_elsewhere)
+
+
+def _settled_but_unpaid(view: OrderView) -> int:
+    """Return the refunds that staff settled because of a refund at the provider, which has failed since."""
+    if not view.payment.external_refunds:
+        return 0
+    currency = view.placed.total.currency
+    uncovered = failed_refunds.uncovered_since_settlement(view.payment, currency)
+    return (uncovered - failed_refunds.uncovered_by_appeals(view.payment, currency)).total()
 
 
 def _repaid_outside(view: OrderView, outside: OutsideAccount) -> int:
