@@ -21,6 +21,7 @@ from orderwright.domain.process.shipping import departures, goods_checks
 from orderwright.domain.process.stock import allocation, promise_dates, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
+from tests.kit.refund_bugs import REFUND_BUGS
 
 SLOW_SEEDS = range(6, 30)
 REGRESSION_SEEDS = (
@@ -30,16 +31,24 @@ REGRESSION_SEEDS = (
     577,  # a price change finishes a custom step, and the units of an earlier edit then join a packed parcel
     2030,
 )
-OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
-UNCHECKED_ACTIONS = {name: weight for name, weight in ACTIONS.items() if name != "ship_checked"}
-"""A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
+
+
+def actions_before(name):
+    """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
+    return dict(list(ACTIONS.items())[: list(ACTIONS).index(name)])
+
+
+OLDER_ACTIONS = actions_before("ship_batch")
+UNCHECKED_ACTIONS = actions_before("ship_checked")
+TOKEN_ACTIONS = actions_before("ship")
 
 amount_due = edits.amount_due
 since_purchase = tracking._since_purchase
 
 
 def play(seed, actions=ACTIONS):
-    model = Warehouse(seed)
+    """Play a history. With fewer actions, every customer pays with a token of the simulator."""
+    model = Warehouse(seed, tokens_only=actions.keys() <= TOKEN_ACTIONS.keys())
     with closing(model.shop):
         return model, model.run(actions=actions)
 
@@ -141,7 +150,7 @@ def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, s
 @pytest.mark.night
 def test_the_model_finds_an_answer_that_counts_for_other_contents(monkeypatch):
     monkeypatch.setattr(packing, "_question_revision", lambda *_: "any")
-    assert is_found("batch", 51, ACTIONS)
+    assert is_found("batch", 51, TOKEN_ACTIONS)
 
 
 @pytest.mark.night
@@ -156,3 +165,18 @@ def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug, seed):
     monkeypatch.setattr(owner, name, bug)
     monkeypatch.setattr(mark_shipped, "require_whole", lambda *_: None)  # it would refuse the report of such a parcel
     assert is_found("partial", seed)
+
+
+@pytest.mark.parametrize(
+    ("bug", "expected", "seed"),
+    [
+        ("a refund waits for the last parcel", "owed", 5),
+        pytest.param("cancelled goods are refunded twice", "refunded twice", 5, marks=pytest.mark.night),
+        pytest.param("a lost parcel is not listed", "owed", 0, marks=pytest.mark.night),
+        pytest.param("a found parcel is compensated", "goods", 0, marks=pytest.mark.night),
+        pytest.param("the balance omits repayments", "balance", 0, marks=pytest.mark.night),
+    ],
+)
+def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, seed):
+    monkeypatch.setattr(*REFUND_BUGS[bug])
+    assert is_found(expected, seed, ACTIONS)

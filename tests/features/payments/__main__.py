@@ -9,6 +9,9 @@ import structlog
 from tests.kit.payments.histories import generate, shrink, violation
 from tests.kit.payments.scenario import run
 
+MAX_SHRUNK = 20
+"""Reducing a history takes seconds, so the search prints later failures in full."""
+
 parser = argparse.ArgumentParser(prog="python -m tests.features.payments", description=__doc__)
 parser.add_argument("history", nargs="?", help="print this history's actions, requests and events")
 parser.add_argument("--seed", type=int, default=0, help="the first seed")
@@ -21,7 +24,13 @@ structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.
 if arguments.history:
     run(arguments.history, print)
 else:
+    failed = 0
     for seed in range(arguments.seed, arguments.seed + arguments.count):
         if violation(history := generate(seed, edits=arguments.edits, clerk=arguments.clerk)):
-            history = shrink(history)
-            sys.exit(f"seed {seed}: {violation(history)}\n{history}")
+            failed += 1
+            if failed <= MAX_SHRUNK:
+                history = shrink(history)
+            print(f"seed {seed}: {violation(history)}\n    {history}")
+            sys.stdout.flush()
+    print(f"{arguments.count - failed} seeds passed, {failed} failed")
+    sys.exit(1 if failed else 0)

@@ -14,6 +14,7 @@ from orderwright.infrastructure.gateways.stripe import payment_state, webhook_ev
 from tests.kit.payments.histories import generate, shrink, violation
 from tests.kit.payments.scenario import run
 from tests.kit.plugins.seeds import run_seed
+from tests.kit.refund_bugs import REFUND_BUGS
 
 BATCH_SIZE = 80
 REGRESSIONS = {
@@ -97,6 +98,19 @@ def sets(**fields):
 
 def hides(kind):
     return lambda original: lambda view: [item for item in original(view) if item.kind != kind]
+
+
+def history_that_finds(bug, expected, known_seed, **options):
+    """Return the first history from `known_seed` on that violates the expected property while the bug is patched in."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(*bug)
+        for seed in range(known_seed, known_seed + 2000):
+            history = generate(seed, **options)
+            if violation(history).startswith(expected):
+                if seed != known_seed:
+                    print(f"Replace the seed {known_seed} with {seed} to save the search.")  # noqa: T201
+                return history
+    raise AssertionError(f"no history violates the property {expected!r}")
 
 
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
@@ -197,7 +211,7 @@ def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
         ("manual split: submit; ship; edit upgrade stored", 5799),
         ("automatic: lag submit; edit add manual session; edit remove_last", 4999),
         ("manual gift_card: submit; ship 1; edit add paid_by", 3799),
-        ("only_gift_card: submit; edit downgrade; edit add; edit add automatic", 0),
+        ("elsewhere: submit; edit downgrade; edit add; edit add automatic", 0),
         ("manual bundle: submit; ship 1; edit remove; edit upgrade stored", 5299),
         ("stored steps: submit; edit add automatic; edit remove", 5100),
     ],
@@ -212,14 +226,24 @@ def test_an_edited_order_pays_for_exactly_the_goods_kept(history, kept):
 
 @pytest.mark.parametrize("name", BUGS | EDIT_BUGS)
 @pytest.mark.night
-def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
+def test_random_histories_catch_a_seeded_bug(name):
     seed, expected, module, attribute, mutate = (BUGS | EDIT_BUGS)[name]
-    histories = (generate(number, edits=name in EDIT_BUGS) for number in range(seed, seed + 1000))
-    with monkeypatch.context() as patch:
-        patch.setattr(module, attribute, mutate(getattr(module, attribute)))
-        caught = next((history for history in histories if violation(history).startswith(expected)), "")
-    assert caught
-    run(caught)
+    bug = module, attribute, mutate(getattr(module, attribute))
+    run(history_that_finds(bug, expected, seed, edits=name in EDIT_BUGS))
+
+
+@pytest.mark.parametrize(
+    ("bug", "expected", "seed"),
+    [
+        ("a refund waits for the last parcel", "owed", 30),
+        pytest.param("cancelled goods are refunded twice", "refunded twice", 0, marks=pytest.mark.night),
+        pytest.param("a lost parcel is not listed", "owed", 0, marks=pytest.mark.night),
+        pytest.param("a found parcel is compensated", "refunded twice", 0, marks=pytest.mark.night),
+        pytest.param("the balance omits repayments", "balance", 0, marks=pytest.mark.night),
+    ],
+)
+def test_random_histories_catch_a_seeded_bug_in_refunds(bug, expected, seed):
+    run(history_that_finds(REFUND_BUGS[bug], expected, seed, clerk=True))
 
 
 def test_retrying_a_rejected_refund_sends_nothing_after_a_refund_at_stripe():
@@ -266,6 +290,7 @@ def test_a_clerk_pays_once_if_a_refund_and_its_replacement_at_stripe_both_fail(c
     replaced = f"refund {amount}; settle_refund failed; poll; stripe_refund {amount}; poll"
     scenario = run(f"manual clerk: submit; ship; {replaced}; {clerk}; settle_refund failed")
     assert scenario.oracle.repaid.total() == amount
+    assert balance(scenario.view).returned == amount
 
 
 def test_an_appeal_is_listed_although_its_dispute_was_dismissed():

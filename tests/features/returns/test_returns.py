@@ -198,7 +198,7 @@ def run_actions(scenario, actions):
 
 
 def settle(scenario, resolution="refund", **terms):
-    return scenario.shop.handler.execute(c.SettleReturn("o1", number=1, resolution=resolution, **terms), actor="staff")
+    return scenario.settle_return(resolution=resolution, **terms)
 
 
 def test_a_refund_at_stripe_that_paid_for_a_return_does_not_also_reduce_a_cancellation(stripe):

@@ -598,7 +598,7 @@ META = {
 }
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
-_PREPAYMENT = re.compile(rf"{_KEY.pattern}\+0")  # the part of a prepayment that pays for no parcel
+_PREPAYMENT = re.compile(rf"{_KEY.pattern}(\+e[1-9]\d*)?\+0")  # an unused prepayment, or an external capture
 _FULFILLMENT = re.compile(rf"{_KEY.pattern}\+([1-9]\d*|s[1-9]\d*\+0)")  # a parcel, or the payment for an edit
 
 

@@ -53,6 +53,8 @@ _ORDER = """
 _PAYMENT = """
     new          AuthorizationStarted   authorizing
     new          PaymentSyncRequested   unused
+    new          PaymentSynced          unused
+    new          CapturedExternally     unused
     unused       AuthorizationStarted   authorizing
     unused       VoidStarted            releasing
     releasing    Voided                 unused
@@ -106,7 +108,7 @@ _SURCHARGE = """
     voiding      OperationNotDone       ended
     voiding      OutcomeUnknown         voiding?
 """
-_IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
+_IDLE_STATES = ("unused", "authorized", "declined", "voided", "unvoidable")
 _ALWAYS_LEGAL = (
     *("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided", "PaymentKeysReserved"),
     *("PaymentSyncRequested", "PaymentSynced", "CapturedExternally", "RefundedExternally", "ExternalRefundFailed"),

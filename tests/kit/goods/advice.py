@@ -36,14 +36,25 @@ class Desk(Facts):
         model = self.model
         if isinstance(command, c.CountStock):
             return model.recount(command.warehouse, command.sku)
-        if isinstance(command, c.ResolveParcel):  # the clerk claims only the units that the box lacked
-            lacking = self._lacking(command.order_id, command.parcel, command.lines)
-            model.purchases[command.order_id].claimed += model.purchases[command.order_id].goods(lacking)
+        if isinstance(command, c.AdjustStock):
+            return model.do(command, may_fail=False)
+        purchase = model.purchases[command.order_id]
+        if isinstance(command, c.ResolveParcel) and not model.box_of(command.order_id, command.parcel).is_lost:
+            lacking = self._lacking(command.order_id, command.parcel, command.lines)  # the clerk claims only these
+            purchase.claimed += purchase.goods(lacking)
             command = replace(command, lines=dict(lacking))
         result = model.do(command, may_fail=False)
+        if isinstance(command, c.ResolveParcel | c.ResolveCancelledReplacement) and command.shipping:
+            model.paid_purchase(command.order_id).is_shipping_refunded = True
+        if isinstance(command, c.ResolveParcel):
+            model.box_of(command.order_id, command.parcel).replacement = result.effect.replacement_id
         if isinstance(command, c.CollectPayment) and result.effect.settled:
-            model.purchases[command.order_id].cash += result.effect.settled.amount
-            model.purchases[command.order_id].approved += result.effect.settled.amount
+            amount = result.effect.settled.amount
+            purchase.approved += amount
+            if command.how == "elsewhere":
+                purchase.paid_elsewhere += amount
+            else:
+                purchase.written_off += amount
         return result
 
     def is_true(self, action):
@@ -55,8 +66,8 @@ class Desk(Facts):
                 lines = [(units.line, units.quantity) for units in action.units]
                 lacking = self._lacking(action.order_id, action.parcel, lines)
                 return lacking == by_line(action.units) if action.name is ActionName.DISMISS else bool(lacking)
-            case Condition.NOT_CAPTURED:
-                return self.model.was_paid_elsewhere(action.order_id)
+            case Condition.UNRELATED_REFUND:
+                return True
             case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:
                 shelf = action.warehouse, action.sku
                 # A unit that turned up unnoticed can have made the records right, and the clerk then writes nothing off.
@@ -77,6 +88,10 @@ class Desk(Facts):
         if action.name is ActionName.CANCEL_ORDER:
             purchase = model.purchases[action.order_id]
             purchase.may_cancel += model.unshipped(purchase)
+        if action.name is ActionName.SETTLE:
+            model.purchases[action.order_id].repaid += action.amount.amount
+        if item.key.startswith("parcel-"):
+            model.box_of(action.order_id, int(item.key.split("-")[1])).resolution = action.name
         if item.kind is not Kind.PARCEL_CHECK:
             return
         order_id = next(other.order_id for other in item.actions if other.order_id)

@@ -21,10 +21,13 @@ from orderwright.domain.process.shipping.goods_checks import awaits_packer, open
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.returns import Resolution
 from orderwright.domain.values import by_line
+from tests.kit.goods import money
 from tests.kit.goods.purchase import SKUS, by_sku, ordered
 from tests.kit.goods.shop import WAREHOUSES
 
 GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
+SIMULATOR_INVARIANTS = ("K10", "K11", "K40")
+"""These invariants of the checker read the simulator's ledger. `money.py` also reads that of Stripe."""
 
 
 def after_action(model):
@@ -41,6 +44,9 @@ def after_action(model):
             yield from _parcels(model, purchase, view)
             yield from _shipments(model, purchase, view, boxes)
             yield from _charges(model, purchase, view)
+            yield from money.of_lost_boxes(model, purchase, boxes)
+            if not purchase.paid:
+                yield from money.at_rest(model, purchase, view)
 
 
 def of_requested_edit(view, edit):
@@ -147,12 +153,13 @@ def at_the_end(model):
             yield f"unfinished: {view.order_id} wants {purchase.kept(view)}, but got {_billed(view)}"
         yield from _outcomes(model, view)
         if not purchase.paid:
-            yield from _balance(model, purchase, view)
+            yield from _goods_paid_for(model, purchase, view)
+            yield from money.at_the_end(model, purchase, view)
 
 
 def of_the_log(shop):
     """Return the findings of the independent checker and of `reconcile`."""
-    return shop.violations()
+    return [text for text in shop.violations() if not (shop.has_stripe and text.startswith(SIMULATOR_INVARIANTS))]
 
 
 def _billed(view):
@@ -221,46 +228,46 @@ def _shipments(model, purchase, view, boxes):
 
 
 def _charges(model, purchase, view):
-    """An edit is charged exactly its price, and the order's own payment only for goods that have shipped."""
-    captures = [row for row in model.shop.ledger("captures") if row["order_id"] == view.order_id]
+    """An edit is charged its price, and an authorization only for goods that have shipped."""
+    captures = model.shop.provider.captures(view.order_id)
     for edit in purchase.edits:
-        charged = sum(row["amount"] for row in captures if f":surcharge-{edit.number}:" in row["key"])
-        if charged != edit.to_capture or (charged and edit.is_cash):
-            yield f"amount: edit {edit.number} of {view.order_id} was charged {charged}, but costs {edit.to_capture}"
+        charged = sum(amount for key, amount in captures if f":surcharge-{edit.number}:" in key)
+        price = edit.to_capture if purchase.is_approval_known() else min(charged, edit.due)
+        if charged != price or (charged and edit.is_cash):
+            yield f"amount: edit {edit.number} of {view.order_id} was charged {charged}, but costs {price}"
+    if purchase.way == "prepaid":
+        return
     billed = _billed(view)
-    charged = sum(row["amount"] for row in captures if ":surcharge-" not in row["key"])
+    charged = sum(amount for key, amount in captures if ":surcharge-" not in key)
     if billed.keys() <= purchase.lines.keys() and charged > (0 if purchase.paid else purchase.value(billed)):
         yield f"overcharged: {view.order_id} paid {charged} for {dict(billed)}"
 
 
-def _balance(model, purchase, view):
+def _goods_paid_for(model, purchase, view):
     """The customer must have paid for exactly the goods that the customer has, including those of replacements."""
     family = [other for other in model.purchases.values() if purchase.order_id in {other.order_id, other.paid}]
     goods = sum((model.with_customer(other) for other in family), Counter())
+    for box in model.boxes:
+        if box.order_id == purchase.order_id and box.is_lost and not box.resolution:
+            goods += box.goods  # `money.of_lost_boxes` has checked that the goodwill covers them
     for returns in (model.shop.view(other.order_id).returns for other in family):
         uncompensated = [settled for settled in returns.settlements() if settled.resolution is Resolution.NONE]
         for settled in uncompensated:
             goods += Counter() if returns.by_number[settled.number].is_unbilled() else by_sku(settled.units)
     billed = _billed(view)
-    refunded = ordered(view, (units for credit in view.returns.credits for units in credit.units))
-    if goods + purchase.goods(refunded) != purchase.goods(billed):
+    refunded = money.refunded_units(purchase, view)
+    accounted = goods + purchase.goods(refunded) - purchase.damaged
+    if not purchase.goods(billed) <= accounted <= purchase.goods(billed) + purchase.found:
         yield f"goods: the customer of {view.order_id} has {dict(goods)}, and is charged for {billed} less {refunded}"
-    captured, paid_back = (
-        sum(row["amount"] for row in model.shop.ledger(table) if row["order_id"] == view.order_id)
-        for table in ("captures", "refunds")
-    )
-    paid = captured - paid_back + purchase.cash - model.desk.clerk.paid_back[view.order_id]
-    price = purchase.value(billed) - sum(purchase.line(number).price(units) for number, units in refunded.items())
-    rounding = sum(units for number, units in refunded.items() if number in purchase.components)
-    if abs(paid - price) > rounding:
-        yield f"amount: the customer of {view.order_id} paid {paid} for goods that cost {price}"
 
 
 def _outcomes(model, view):
     delivered = {box.tracking for box in model.boxes if box.delivered}
+    lost = {box.number for box in model.boxes if box.is_lost and box.order_id == view.order_id}
     for number, parcel in view.fulfillments.items():
         is_tracked = parcel.handed_over and parcel.followed and parcel.created.warehouse
-        if parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered)):
+        loss = "lost" if number in lost else None
+        if (parcel.undelivered or None) != loss or (is_tracked and parcel.delivered != (parcel.tracking in delivered)):
             yield f"outcome: parcel {number} of {view.order_id} is recorded as {parcel.undelivered or parcel.delivered}"
     row = fold_order(sorted(model.shop.store.read_orders([view.order_id]), key=lambda recorded: recorded.position))
     shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)

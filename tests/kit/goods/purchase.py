@@ -8,7 +8,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from orderwright.domain.bundles import as_ordered
-from orderwright.domain.values import by_line
+from orderwright.domain.values import Units, by_line
 
 SKUS = ("cup", "pot")
 BUNDLES = {"set": {"pot": 1, "cup": 2}}
@@ -56,6 +56,7 @@ class Edit:
     added: dict[int, Line]
     due: int = 0
     is_cash: bool = False
+    is_applied: bool = False
     to_authorize: int = 0
     to_capture: int = 0
 
@@ -67,7 +68,11 @@ class Purchase:
     - `components`: the lines of the bundles' components, each with its share of the price, give or take a cent.
     - `may_cancel`: the units that the customer has cancelled or edited out.
     - `approved`: the submitted total and the approved payments of the applied edits, less what the gateway has released.
-    - `cash`: what staff have collected outside the gateway, or have written off.
+    - `way`: how the customer pays what no gift card covers. `providers.py` lists the ways.
+    - `paid_elsewhere`, `repaid`: what the shop has collected and paid back outside the gateway, except for refused edits.
+    - `goodwill`, `refunded`: the amount and the units that staff have refunded without a return or a claim.
+    - `lapsed_goodwill`: the refunds by staff that may have counted toward a later cancellation.
+    - `damaged`: the refunded goods that the customer keeps. `found` are those that arrived after their compensation.
     - `returned`: the goods that came back, by SKU. `claimed` are those that were replaced or refunded because a box
       lacked them.
     """
@@ -80,7 +85,17 @@ class Purchase:
     approved: int = 0
     paid_for_edits: int = 0
     is_authorized: bool = False
-    cash: int = 0
+    way: str = ""
+    has_gift_card: bool = False
+    paid_elsewhere: int = 0
+    written_off: int = 0
+    repaid: int = 0
+    goodwill: int = 0
+    is_shipping_refunded: bool = False
+    lapsed_goodwill: int = 0
+    refunded: list[Units] = field(default_factory=list)
+    damaged: Counter[str] = field(default_factory=Counter)
+    found: Counter[str] = field(default_factory=Counter)
     edits: list[Edit] = field(default_factory=list)
     pending: Edit | None = None
     may_cancel: Counter[int] = field(default_factory=Counter)
@@ -102,13 +117,27 @@ class Purchase:
         return sum((goods_in(self.line(number).sku, units) for number, units in quantities.items()), Counter())
 
     def value(self, quantities, added=None):
-        """Return the price of these quantities and the `added` lines. The first physical unit incurs the shipping."""
+        """Return the price of these quantities and the `added` lines, with the shipping."""
         added = added or {}
         lines = self.lines | added
         quantities = quantities + Counter({number: line.quantity for number, line in added.items()})
+        shipping = SHIPPING * self.has_shipping(quantities, added)
+        return sum(lines[number].price(units) for number, units in quantities.items()) + shipping
+
+    def has_shipping(self, quantities, added=None):
+        """The first physical unit incurs the shipping."""
+        lines = self.lines | (added or {})
         is_digital = all(line.sku == DOWNLOAD for line in lines.values())
-        has_shipping = any(is_digital or lines[number].sku != DOWNLOAD for number in quantities)
-        return sum(lines[number].price(units) for number, units in quantities.items()) + SHIPPING * has_shipping
+        return any(is_digital or lines[number].sku != DOWNLOAD for number in quantities)
+
+    def is_approval_known(self):
+        """Return whether `approved` is exact. The model follows only the authorizations of the simulator."""
+        return self.way == "token" and not self.has_gift_card
+
+    def increase(self, view, edit):
+        """Return by how much the edit raises the price."""
+        kept = self.kept(view) - ordered(view, view.order.cancelling_units)
+        return max(0, self.value(kept - edit.removed, edit.added) - self.value(kept))
 
     def due_for(self, view, edit):
         """Return what the edit costs beyond the amount that the customer has approved."""
@@ -119,7 +148,6 @@ class Purchase:
     def request(self, edit):
         self.edits.append(edit)
         self.pending = edit
-        self.cash += edit.due if edit.is_cash else 0
 
     def price_payment(self, view, operation):
         """Work out the amount of the pending edit's `authorize` or `capture` call, which the gateway gets now."""
@@ -145,6 +173,8 @@ class Purchase:
         if status != "pending":
             self.pending = None
         if status == "applied":
+            edit.is_applied = True
+            self.paid_elsewhere += edit.due if edit.is_cash else 0
             self.lines |= edit.added
             self.may_cancel += edit.removed
             paid = edit.due if edit.is_cash else edit.to_capture

@@ -9,15 +9,18 @@ from msgspec import structs
 from orderwright import StepResult
 from orderwright.domain import stock as stocks
 from orderwright.domain.fulfillment import UnitsRenumbered
-from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.core.order_view import OrderView, extend, with_originals
 from orderwright.domain.streams import fulfillment_number, is_stock_stream, order_id_of, warehouse_and_sku
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from orderwright.models import BundleComponent
+from tests.kit.goods.providers import SimulatedGateway, Stripe
 from tests.kit.goods.purchase import BUNDLES
+from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.shop import STAFF_SHIP, Shop
 
 WAREHOUSES = ("north", "south", "west")
 POLL_INTERVAL = timedelta(minutes=10)
+PROVIDERS = {"stripe": 3, "stripe with multicapture": 1, "simulator": 1}
 STEPS = {"credit": "authorize", "erp": "allocate", "engraving": "dispatch"}
 
 
@@ -51,8 +54,14 @@ class Carrier:
 class GoodsShop(Shop):
     """The model reads the state after every command, so `view` and `stock` fold only the new events."""
 
-    def __init__(self, seed):
-        super().__init__(structs.replace(STAFF_SHIP, has_custom_steps=True), WAREHOUSES)
+    def __init__(self, seed, provider):
+        self.has_stripe = provider != "simulator"
+        policy = STRIPE if self.has_stripe else STAFF_SHIP
+        super().__init__(structs.replace(policy, sender="person", has_custom_steps=True), WAREHOUSES)
+        if self.has_stripe:
+            self.provider = Stripe(self.stripe, has_multicapture=provider == "stripe with multicapture")
+        else:
+            self.provider = SimulatedGateway(self)
         random = Random(seed)
         self._position = 0
         self._views = {}
@@ -71,7 +80,7 @@ class GoodsShop(Shop):
             self.add_step(name, STEPS[name], run_step)
 
     def view(self, order_id):
-        return self.views()[order_id]
+        return with_originals(self.views()[order_id], self._views.get)
 
     def views(self):
         """Return all orders by ID, oldest first."""

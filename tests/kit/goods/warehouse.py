@@ -5,7 +5,10 @@ Customers, suppliers and staff act at random, and tell Orderwright late or partl
 - Staff who scan record every box that they pack or unpack. They enter counts late, and units go missing unnoticed.
 - Other staff record no box, and their counts overlook the packed parcels.
 
-Either kind can give a box to the carrier whatever has happened to its order. At the end, a clerk clears the
+A seed also chooses the payment provider, and each customer chooses a way of paying (see `providers.py`). The carrier
+loses and finds parcels, and staff refund money at any time.
+
+Staff can give a box to the carrier whatever has happened to its order. At the end, a clerk clears the
 needs-attention list and staff ship all that is still wanted. `invariants.py` compares the records with the goods.
 """
 
@@ -25,18 +28,23 @@ from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.returns.eligibility import returnable_units, shipped_units, units_of
+from orderwright.domain.process.shipping.goods_checks import open_checks
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, by_line
 from tests.kit.goods import invariants
 from tests.kit.goods.advice import Desk
 from tests.kit.goods.backorders import Backorders
 from tests.kit.goods.purchase import DOWNLOAD, SHIPPING, SKUS, Edit, Line, Purchase, by_sku, ordered
-from tests.kit.goods.shop import POLL_INTERVAL, WAREHOUSES, Carrier, GoodsShop
+from tests.kit.goods.shop import POLL_INTERVAL, PROVIDERS, WAREHOUSES, Carrier, GoodsShop
 from tests.kit.orders import as_submission, order_document
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 
 STEPS = 60
+GOODWILL = 20
+STAFF_HOLDS = ("OTHER", "OTHER", "HIGH_RISK_OF_FRAUD")
 PRODUCTS = ("cup", "cup", "pot", "pot", "set", DOWNLOAD)
 ACTIONS = {
     "submit": 5,
@@ -73,6 +81,11 @@ ACTIONS = {
     "hold_briefly": 1,
     "mistype_receipt": 1,
     "ship_checked": 4,
+    "ship": 2,
+    "refund": 3,
+    "refund_damaged": 1,
+    "lose_parcel": 3,
+    "find_parcel": 2,
 }
 """The methods of `Warehouse` that a seed chooses from, with their weights. Each returns whether it took effect."""
 
@@ -94,6 +107,9 @@ class Box:
     left: bool = False
     reported: bool = False
     delivered: bool = False
+    is_lost: bool = False
+    resolution: str = ""  # the action that the clerk took about the loss
+    replacement: str | None = None
 
     @property
     def goods(self):
@@ -134,11 +150,13 @@ class Warehouse:
     """The goods, and the people who move them.
 
     `unnoticed` is the net loss of each shelf that nobody has reported. `corrected` is the part that counts covered.
+    With `tokens_only`, every customer pays the whole order with a token of the simulator.
     """
 
-    def __init__(self, seed):
+    def __init__(self, seed, *, tokens_only=False):
         self.random = Random(seed)
-        self.shop = GoodsShop(seed)
+        self.tokens_only = tokens_only
+        self.shop = GoodsShop(seed, "simulator" if tokens_only else self._choose(PROVIDERS))
         self.carrier = Carrier(self.shop, seed)
         self.scans_boxes = self.random.random() < 0.5
         self.purchases: dict[str, Purchase] = {}
@@ -154,6 +172,7 @@ class Warehouse:
         self.backorders = Backorders()
         self.effects = Counter[str]()
         self.log = [f"staff {'scan' if self.scans_boxes else 'do not scan'} boxes; steps: {', '.join(self.shop.steps)}"]
+        self.log.append(f"payments go through {self.shop.provider}")
         self.desk = Desk(self)
         self._call_service = self.shop.world.call
         self.shop.world.call = self._price_and_call
@@ -192,7 +211,8 @@ class Warehouse:
             shipping_policy=policy.value,
             ship_to={"name": "Test Customer", "street": "1 Test Street", "city": "Oslo", "country": "NO"},
         )
-        self.log.append(f"submit {order_id} {policy} {lines}")
+        self._pay(purchase, document)
+        self.log.append(f"submit {order_id} {policy} {lines}: {purchase.way}, {purchase.paid_elsewhere} paid elsewhere")
         self.purchases[order_id] = purchase
         self.shop.intake.accept([as_submission(document)])
         self.work()
@@ -264,13 +284,19 @@ class Warehouse:
         warehouse = self.random.choice(WAREHOUSES)
         restock = self.random.random() < 0.8
         resolution = self.random.choice([None, "refund", "replace"])
-        if item.is_unbilled() or self.was_paid_elsewhere(view.order_id):
+        if item.is_unbilled() or not self._is_captured(view.order_id):
             resolution = None
         self.purchases[view.order_id].returned += goods
         if restock:
             self._put(warehouse, goods)
         receipt = c.ReceiveReturn(
-            view.order_id, number=number, lines=dict(lines), restock=restock, warehouse=warehouse, resolution=resolution
+            view.order_id,
+            number=number,
+            lines=dict(lines),
+            restock=restock,
+            warehouse=warehouse,
+            resolution=resolution,
+            earlier_refunds="ignore" if resolution else None,
         )
         return self.do(receipt, may_fail=False)
 
@@ -278,7 +304,7 @@ class Warehouse:
 
     def hold(self):
         purchase = self._open_purchase()
-        reason = self.random.choice(["OTHER", "OTHER", "HIGH_RISK_OF_FRAUD"])
+        reason = self.random.choice(STAFF_HOLDS)
         return purchase and self.do(c.HoldOrder(purchase.order_id, reason=reason))
 
     def hold_briefly(self):
@@ -298,7 +324,7 @@ class Warehouse:
             (view.order_id, hold.reason)
             for view in self.shop.views().values()
             for hold in view.order.holds.values()
-            if hold.by == "staff" and not view.order.closed
+            if hold.by == "staff" and hold.reason in STAFF_HOLDS and not view.order.closed
         ]
         if not holds:
             return False
@@ -313,6 +339,37 @@ class Warehouse:
         step = self.random.choice(steps)
         refused = self.random.choice([None, None, None, "out of order"])
         return self.do(c.CompleteStep(step.order_id, name=step.name, parcel=step.parcel, refused=refused))
+
+    def refund(self):
+        """Refund a small amount or the shipping as goodwill, whether or not anything has shipped."""
+        purchases = [p for p in self.purchases.values() if not (p.paid or p.goodwill or p.is_shipping_refunded)]
+        if not purchases:
+            return False
+        purchase = self.random.choice(purchases)
+        command = c.RefundOrder(purchase.order_id, **self.random.choice([{"amount": GOODWILL}, {"shipping": True}]))
+        if not self.do(command):
+            return False
+        purchase.goodwill = command.amount or 0
+        purchase.is_shipping_refunded = command.shipping
+        return True
+
+    def refund_damaged(self):
+        """Deliver an order's parcels, and refund a unit that the customer keeps. Later parcels can have the same line."""
+        if not (box := self._box(self._is_in_transit)):
+            return False
+        purchase = self.purchases[box.order_id]
+        boxes = [other for other in self.boxes if other.order_id == box.order_id and other.left and not other.delivered]
+        if not all(map(self._is_in_transit, boxes)):
+            return False
+        for other in boxes:
+            self.scan(other, "delivered")
+        lines = {self.random.choice(box.units).line: 1}
+        command = c.RefundOrder(box.order_id, lines=lines, reason="damaged")
+        if not self.do(command):
+            return False
+        purchase.refunded += units_of(self.shop.view(box.order_id), lines)
+        purchase.damaged += purchase.goods(lines)
+        return True
 
     def clerk(self):
         return sum(self.desk.follow_an_item() for _ in range(3))
@@ -503,6 +560,16 @@ class Warehouse:
         self.log.append(f"leave {box}")
         return True
 
+    def ship(self):
+        """Pack the first parcel of the pick list, give it to the carrier and report that at once."""
+        for order_id, number in self._unpacked_parcels()[:1]:
+            self.pack(order_id, number)
+            if box := self.box_of(order_id, number):
+                self.leave(box)
+                self.report(box)
+            return True
+        return False
+
     def ship_batch(self):
         """Ship all boxes in one batch without looking into them. The batch must skip those with wrong contents."""
         boxes = [box for box in self.boxes if not box.left]
@@ -578,7 +645,35 @@ class Warehouse:
         self.work()
         return True
 
+    def lose_parcel(self):
+        """Let the carrier lose a parcel. The clerk refunds or replaces it, at once or later."""
+        if not any(map(self._is_in_transit, self.boxes)):
+            self.ship()
+        if not (box := self._box(self._is_in_transit)):
+            return False
+        box.is_lost = True
+        self.do(c.RecordDelivery(box.order_id, parcel=box.number, outcome="lost"), may_fail=False)
+        self.require(invariants.after_action(self))
+        if self.random.random() < 0.6:
+            self.desk.clerk.work_through(box.order_id, {Kind.UNDELIVERED})
+        return True
+
+    def find_parcel(self):
+        """Deliver a lost parcel. The customer keeps a refund, and a replacement that staff have already packed."""
+        if not (box := self._box(lambda box: box.is_lost)):
+            return False
+        box.is_lost = False
+        box.delivered = True
+        if box.resolution and not self._can_stop(box.replacement):
+            self.paid_purchase(box.order_id).found += box.goods
+        correction = c.RecordDelivery(box.order_id, parcel=box.number, outcome="delivered", correct=True)
+        return self.do(correction, may_fail=False)
+
     # --- facts ---
+
+    def paid_purchase(self, order_id):
+        """Return the purchase itself, or the one that was paid for if it is a replacement."""
+        return self.purchases[self.purchases[order_id].paid or order_id]
 
     def parcel(self, box):
         return self.shop.view(box.order_id).fulfillments[box.number]
@@ -609,10 +704,6 @@ class Warehouse:
         view = self.shop.view(purchase.order_id)
         return ordered(view, open_units(view.order, view.handed_over()))
 
-    def was_paid_elsewhere(self, order_id):
-        """Return whether the clerk has recorded goods as paid elsewhere or written off. No refund can cover those."""
-        return bool(self.shop.view(self.purchases[order_id].paid or order_id).payment.settled)
-
     def sent_units(self, order_id):
         return [units for box in self.boxes if box.left and box.order_id == order_id for units in box.units]
 
@@ -620,7 +711,8 @@ class Warehouse:
         return by_sku(self.sent_units(order_id))
 
     def with_customer(self, purchase):
-        return self.sent(purchase.order_id) - purchase.returned
+        lost = [box.goods for box in self.boxes if box.is_lost and box.order_id == purchase.order_id]
+        return self.sent(purchase.order_id) - purchase.returned - sum(lost, Counter())
 
     # --- commands ---
 
@@ -679,6 +771,32 @@ class Warehouse:
         result = self.do(command, key=key)
         return result is not None and result.status != "no_change"
 
+    # --- payments ---
+
+    def _pay(self, purchase, document):
+        """Choose how the customer pays, and add that to the order."""
+        purchase.way = "token" if self.tokens_only else self._choose(self.shop.provider.ways)
+        self.effects[f"pay: {purchase.way}"] += 1
+        total = document["total"]
+        if purchase.way == "elsewhere":
+            purchase.paid_elsewhere = total
+            document["settled"] = [{"by": "Marketplace", "amount": total}]
+            del document["payment"]
+            return
+        if not self.tokens_only and self.random.random() < 0.2:
+            self.effects["pay: partly by gift card"] += 1
+            purchase.has_gift_card = True
+            purchase.paid_elsewhere = self.random.choice([700, total - 700])
+            document["settled"] = [{"by": "Gift card", "amount": purchase.paid_elsewhere}]
+        token = self.shop.provider.token(purchase.order_id, purchase.way, total - purchase.paid_elsewhere)
+        document["payment"] = {"token": token}
+
+    def _is_captured(self, order_id):
+        """Return whether all shipped goods can be refunded. A single capture waits for the last parcel."""
+        view = self.shop.view(self.paid_purchase(order_id).order_id)
+        shipped = [number for number, parcel in view.fulfillments.items() if parcel.handed_over]
+        return all(fulfillment_id(view.order_id, number) in view.payment.captured for number in shipped)
+
     # --- edits ---
 
     def _new_line(self, sku):
@@ -696,7 +814,10 @@ class Warehouse:
         """Request an edit, with a second payment if the model's prices call for one."""
         before = self.shop.view(purchase.order_id)
         edit = self._price_edit(purchase, before, swap, add, remove)
-        payment = self.random.choice([{"payment": "tok_second"}, {"paid_by": "Cash"}]) if edit.due else {}
+        payment = {}
+        if edit.due:
+            token = self.shop.provider.second_token(purchase.order_id)
+            payment = self.random.choice([{"payment": token}, {"paid_by": "Cash"}])
         edit.is_cash = "paid_by" in payment
         if not self._execute(c.EditOrder(purchase.order_id, swap=swap, add=add, remove=remove, **payment)):
             return False
@@ -716,7 +837,9 @@ class Warehouse:
         """Forward a call of the worker. The model takes only the moment from a payment call, and never its amount."""
         if not isinstance(request, outside.AuthorizePayment | outside.CapturePayment | outside.VoidPayment):
             return self._call_service(request, **options)
-        order_id = request.key.partition(":")[0]
+        order_id = request.key.partition(":")[0].partition("+")[0]
+        if not self.purchases[order_id].is_approval_known():
+            return self._call_service(request, **options)
         is_for_edit = ":surcharge-" in request.key
         if is_for_edit and not isinstance(request, outside.VoidPayment):
             operation = "authorize" if isinstance(request, outside.AuthorizePayment) else "capture"
@@ -743,7 +866,13 @@ class Warehouse:
         added += [Line(line.sku, line.quantity, line.amount) for line in additions]
         first = max(view.order.placed.lines_by_number()) + 1
         edit = Edit(len(view.order.edits) + 1, removed, dict(enumerate(added, first)))
-        edit.due = purchase.due_for(view, edit)
+        if purchase.paid or purchase.is_approval_known():
+            edit.due = purchase.due_for(view, edit)
+            return edit
+        with suppress(CommandRefused):  # staff read the amount from the preview, and `money.py` checks the result
+            command = c.EditOrder(view.order_id, swap=swaps, add=additions, remove=remove, paid_by="Cash")
+            preview = self.shop.handler.execute(command, actor="staff", dry_run=True)
+            edit.due = min(preview.effect.settled.amount, purchase.increase(view, edit))
         return edit
 
     def _work_with_interference(self):
@@ -786,27 +915,21 @@ class Warehouse:
         """Follow all advice, and carefully ship what is still wanted. None of that may send goods twice."""
         self.log.append("--- the clerk and careful staff finish all orders ---")
         excess = invariants.excess_goods(self) | invariants.excess_lines(self)
-        steps = (self.clerk, self.finish_step, self.release, self.receive_return, self._ship, self._restock)
+        earlier_boxes = len(self.boxes)
+        steps = (self.clerk, self.finish_step, self.release, self.receive_return, self.ship, self._restock)
         for _ in range(100):
             if not any(step() for step in steps):
                 break
             self.require(invariants.after_action(self))
-        if more := invariants.excess_goods(self) - excess:
+        shipped = Counter((box.order_id, sku) for box in self.boxes[earlier_boxes:] for sku in box.goods.elements())
+        if more := (invariants.excess_goods(self) - excess) & shipped:  # the clerk can also cancel goods that have left
             raise ViolationError(f"twice: following the advice shipped {dict(more)} too many")
         for box in self.boxes[::2]:
-            self.carrier.scan(box.tracking, "delivered")
-            box.delivered = True
+            if not box.is_lost:
+                self.carrier.scan(box.tracking, "delivered")
+                box.delivered = True
         self.shop.store.clock.advance(POLL_INTERVAL)
         self.work()
-
-    def _ship(self):
-        for order_id, number in self._unpacked_parcels()[:1]:
-            self.pack(order_id, number)
-            if box := self.box_of(order_id, number):
-                self.leave(box)
-                self.report(box)
-            return True
-        return False
 
     def _restock(self):
         return any(view.order.waits() for view in self.shop.views().values()) and self.receive_delivery(most=12)
@@ -826,6 +949,9 @@ class Warehouse:
         returnable = ordered(view, units_of(view, returnable_units(view)))
         awaited = [item for item in view.returns.by_number.values() if item.status in {"requested", "approved"}]
         at_home = self.with_customer(purchase) - by_sku(units for item in awaited for units in item.opened.units)
+        lines = view.placed.lines_by_number()
+        refunded = {lines[units.line].bundle or units.line for units in purchase.refunded}
+        returnable = [number for number in returnable if number not in refunded]
         complete = [number for number in returnable if number in purchase.lines and sent[number] >= shipped[number]]
         return [number for number in complete if Counter() < purchase.goods({number: 1}) <= at_home]
 
@@ -846,6 +972,24 @@ class Warehouse:
             returning[units.line] += quantity
             unpaid[units.sku] -= quantity
         return +returning
+
+    def _is_in_transit(self, box):
+        """Return whether the carrier has a box whose contents are recorded correctly, and are in no return."""
+        if not box.reported or box.delivered or box.is_lost:
+            return False
+        view = self.shop.view(box.order_id)
+        parcel = self.parcel(box)
+        is_recorded = parcel.handed_over and not parcel.sent and by_line(parcel.units) == by_line(box.units)
+        has_return = any(not item.claim for item in view.returns.by_number.values())
+        return is_recorded and not has_return and not any(open_checks(view, box.number))
+
+    def _can_stop(self, replacement):
+        """Return whether this is a replacement that staff have neither packed nor compensated."""
+        is_packed = any(box.order_id == replacement for box in self.boxes)
+        return replacement and not is_packed and not self.shop.view(replacement).returns.by_number
+
+    def _choose(self, weights):
+        return self.random.choices(list(weights), list(weights.values()))[0]
 
     def _open_purchase(self):
         purchases = [purchase for purchase in self.purchases.values() if self.unshipped(purchase)]

@@ -5,7 +5,8 @@ from random import Random
 from tests.kit.payments.scenario import run
 
 OPTIONS = (
-    {"manual": 3, "automatic": 2, "stored": 1},
+    {"automatic": 5, "manual": 3, "stored": 1, "elsewhere": 1},  # prepaid, authorized, a saved card, or not at Stripe
+    {"": 5, "gift_card": 1},
     {"": 1, "multicapture": 1},
     {"": 1, "saved": 2},  # the checkout saves the card
     {"": 3, "session": 1},  # a Checkout Session instead of a PaymentIntent
@@ -47,7 +48,7 @@ EDIT_PAYMENTS = (
     {"": 6, "too_little": 1, "too_much": 1},
 )
 EDIT_RACES = {"poll": 3, "cancel": 2, "cancel 1": 2, "capture": 2, "void": 1, "stripe_refund": 1, "review": 1}
-EDIT_OPTIONS = ({"": 6, "gift_card": 2, "only_gift_card": 1}, {"": 4, "steps": 1})
+EDIT_OPTIONS = ({"": 4, "steps": 1},)
 WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
 OPERATOR = {
     "ship": 7,
@@ -59,6 +60,7 @@ OPERATOR = {
     "cancel 2": 1,
     "refund": 1,
     "refund 200": 2,
+    "refund_shipping": 1,
     "hold": 1,
     "release": 5,
     "collect again": 3,
@@ -66,6 +68,14 @@ OPERATOR = {
     "new_payment manual": 1,
     "new_payment automatic": 1,
     "new_payment stored": 1,
+}
+LOST_PARCELS = {
+    "claim replace": 4,
+    "claim refund": 2,
+    "find": 3,
+    "lose": 1,
+    "ship_replacement": 2,
+    "cancel_replacement": 2,
 }
 DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
 
@@ -94,11 +104,12 @@ def generate(seed, *, edits=False, clerk=False):
         for _ in range(rng.randint(2, 5)):
             actions[index:index] = [action(), *["poll"] * rng.randrange(2)]
             index += rng.randint(2, 5)
+    if rng.random() < 0.4:
+        _insert_lost_parcel(actions, rng)
     if decisions := [index for index, words in enumerate(actions) if "decide" in words]:
         actions.insert(rng.randint(decisions[0] + 1, len(actions)), pick({"appeal": 3, "lag appeal": 1}))
     if edits:
         options += [option for group in EDIT_OPTIONS if (option := pick(group))]
-        options = [option for option in options if not (option == "digital" and "only_gift_card" in options)]
         enabled, index = {"pay_edit": 1}, actions.index("submit") + 1
         actions[index - 1] = pick({"submit": 3, "lag submit": 1})
         for _ in range(rng.randint(1, 4)):
@@ -137,6 +148,13 @@ def shrink(history):
                 if violation(_format(options, actions)).partition(":")[0] != name:
                     words.insert(index, word)
     return previous
+
+
+def _insert_lost_parcel(actions, rng):
+    index = rng.randint(actions.index("submit") + 1, len(actions))
+    for name in ("ship", "lose", *rng.choices(list(LOST_PARCELS), list(LOST_PARCELS.values()), k=rng.randrange(5))):
+        actions.insert(index, name)
+        index += rng.choice([1, 1, 2])
 
 
 def _format(options, actions):

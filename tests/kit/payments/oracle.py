@@ -14,7 +14,10 @@ NOTICE_WITHIN = timedelta(hours=2)
 
 
 def price(parcels):
-    units = [item for parcel in parcels for item in parcel.units]
+    return _price_of_units([item for parcel in parcels for item in parcel.units])
+
+
+def _price_of_units(units):
     return sum(PRICES[item.sku] * item.quantity for item in units) + SHIPPING * any(u.sku != "ebook" for u in units)
 
 
@@ -37,12 +40,15 @@ class Oracle:
         self.alerts = []  # reviews and early fraud warnings
         self.resolutions = {}  # the ID of each resolved dispute that Stripe also lists as a refund, by refund ID
         self.approved_refunds = self.written_off = 0
+        self.approved_outside = 0  # refunds that staff have approved of money that Stripe did not collect
+        self.collected = 0  # the part of `written_off` that the customer has paid in another way
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
         self.paid_again = 0  # replacement payments that the customer's own checkout captured
         self.known_captures = Counter()
         self.outside = 0  # paid by gift card, or collected by the shop for an applied edit
         self.surcharges = 0  # what the customer has approved for edits
         self.repaid = Counter()  # what a clerk has paid outside Stripe, by the first word of the item's key
+        self.has_appeal = False
         self.step = 1
 
     def due(self, parcels):
@@ -115,6 +121,38 @@ class Oracle:
         ours = {reference: (item.amount.amount, item.lost) for reference, item in payment.disputes.items()}
         assert ours == theirs, f"ledger: disputes {list(ours.values())}, not {list(theirs.values())}"
 
+    def check_money_owed(self, wanted, items):
+        """Check that money beyond the price of the `wanted` units is on its way back or listed, and only once."""
+        paid = self.captures().total() + self.outside
+        value = _price_of_units(wanted)
+        returned = sum(item["amount"] for item in self._refunds() + self._disputes()) + self.repaid.total()
+        listed = _listed(items, "money_owed")
+        listed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
+        approved = self.approved_refunds + self.approved_outside
+        state = f"{paid} paid, {returned} returned, {approved} approved and {listed} listed for goods worth {value}"
+        assert returned + listed >= max(paid - value, approved), f"owed: {state}"
+
+        # Refunds at Stripe and disputes can repeat a refund. `check_balance` requires that the product lists those.
+        sent = sum(refund["amount"] for refund in self._refunds() if refund["metadata"]) + self.repaid["outside"]
+        payable = max(paid, self.total + self.surcharges + self.outside) + self.step - 1
+        assert sent <= approved + max(0, payable - value), f"refunded twice: {state}"
+
+    def check_unlisted_loss(self, units):
+        """Check that money which has gone back can explain why a lost parcel is not listed."""
+        external = [refund for refund in self._refunds() if not refund["metadata"]] + self._disputes()
+        returned = self.approved_refunds + self.approved_outside + self.repaid["external_refund"]
+        returned += sum(item["amount"] for item in external)
+        assert returned >= _price_of_units(units) - SHIPPING, f"owed: {units} are lost, and only {returned} went back"
+
+    def check_recorded_balance(self, balance):
+        paid = self.captures().total() + self.outside + self.collected
+        lost = [dispute for dispute in self._disputes() if dispute["status"] in {"lost", "prevented"}]
+        returned = sum(item["amount"] for item in self._refunds() + lost) + self.repaid.total()
+        assert balance.paid == paid, f"balance: {balance.paid} paid, not {paid}"
+        # If an appeal reverses a dispute that had paid a settled refund, only staff know whether they paid it too.
+        is_unknown = self.has_appeal and "refund" in self.repaid
+        assert is_unknown or balance.returned == returned, f"balance: {balance.returned} returned, not {returned}"
+
     def check_closed_order(self):
         assert not self._capturable(), "authorization: the order is closed and money is still on hold"
 
@@ -135,7 +173,7 @@ class Oracle:
         paid_by_hand = self.repaid.total() - self.repaid["outside"]
         kept -= paid_by_hand
         outside = [item for item in items if item.key.startswith("outside-")]
-        unused = max(0, self.outside - price(shipped)) - self.repaid["outside"]
+        unused = max(0, self.outside - price(shipped)) + self.approved_outside - self.repaid["outside"]
         assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
         items = [item for item in items if item not in outside]
         value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")

@@ -19,7 +19,7 @@ from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, RefundOrder
-from orderwright.application.shipping.commands import ShipParcel
+from orderwright.commands import RecordDelivery, ResolveCancelledReplacement, ResolveParcel, SettleReturn, ShipParcel
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderEdited, SettledElsewhere
@@ -27,14 +27,17 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process import OrderView, Policy, extend
 from orderwright.domain.process.attention import order_problems
 from orderwright.domain.process.core.attention_item import ActionName
+from orderwright.domain.process.core.order_view import with_originals
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.streams import order_id_of
 from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 from tests.kit.clerk import Clerk, Facts
-from tests.kit.orders import an_order
-from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle
+from tests.kit.orders import an_order, units
+from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle, price
 from tests.kit.payments.storage import ORDER, Bindings, Inbox
 from tests.kit.servers.stripe import InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
@@ -44,7 +47,7 @@ DAY = 24 * 60
 EVENT_RETENTION = timedelta(days=29)
 WORKER_KEY = "sk_test_worker"
 CARDS = {"good": "pm_card_visa", "bad": "pm_card_chargeDeclinedIncorrectCvc"}
-GIFT_CARDS = {"gift_card": 1200, "only_gift_card": 4999}
+GIFT_CARD = 1200
 RECIPES = {
     "cup": (Component(sku="mug", quantity=1, price_weight=350), Component(sku="saucer", quantity=2, price_weight=75))
 }
@@ -93,10 +96,15 @@ class Scenario:
             OrderLine(number=number, sku=sku, quantity=quantity, amount=PRICES[sku] * quantity, digital=sku == "ebook")
             for number, (sku, quantity) in enumerate(quantities.items(), 1)
         ]
-        gift, step = sum(GIFT_CARDS.get(option, 0) for option in options), 100 if "steps" in options else 1
-        self.oracle = Oracle(self.account, (sum(line.amount for line in self.lines) + SHIPPING - gift) // step * step)
+        total = sum(line.amount for line in self.lines) + SHIPPING
+        gift = total if "elsewhere" in options else GIFT_CARD * ("gift_card" in options)
+        step = 100 if "steps" in options else 1
+        self.oracle = Oracle(self.account, (total - gift) // step * step)
         self.oracle.outside, self.oracle.step, self.collected = gift, step, {}
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
+        self.replacements = {}  # by order ID
+        self.lost = {}  # the resolution of each lost parcel, or "", by (order ID, parcel number)
+        self.has_unseen_change = False  # somebody has acted at Stripe since the last poll
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
         self.known_alerts = set()  # those that were recorded when the current capture started
@@ -168,6 +176,7 @@ class Scenario:
     def appeal(self):
         for dispute in self._select("dispute", lambda it: it["status"] in {"won", "lost"}):
             self.account.set_status(dispute["id"], "appeal_needs_response")
+            self.oracle.has_appeal = True
             if dispute["id"] not in self._recorded_losses():  # otherwise the order has never seen a win
                 self.oracle.losses = [loss for loss in self.oracle.losses if loss.object_id != dispute["id"]]
                 self._record_loss(dispute)
@@ -175,6 +184,25 @@ class Scenario:
     def settle_refund(self, status):
         for refund in self._select("refund", lambda it: it["status"] not in {"failed", status}):
             self.account.set_status(refund["id"], status)
+
+    # The carrier
+
+    def lose(self):
+        """Lose the latest parcel in transit, which can be that of a replacement."""
+        in_transit = [
+            (view.order_id, number)
+            for view in self._views().values()
+            for number, parcel in view.fulfillments.items()
+            if parcel.handed_over and parcel.warehouse() and not (parcel.delivered or parcel.undelivered)
+        ]
+        for order_id, number in in_transit[-1:]:
+            self._run_command(RecordDelivery(order_id, parcel=number, outcome="lost"))
+            self.lost[order_id, number] = ""
+
+    def find(self):
+        for order_id, number in list(self.lost)[:1]:
+            self._run_command(RecordDelivery(order_id, parcel=number, outcome="delivered", correct=True))
+            del self.lost[order_id, number]
 
     # A user of the Stripe Dashboard
 
@@ -227,6 +255,28 @@ class Scenario:
 
     def refund(self, amount=None):
         self._execute(RefundOrder, amount=amount)
+
+    def refund_shipping(self):
+        self._execute(RefundOrder, shipping=True)
+
+    def claim(self, resolution):
+        """Refund or replace the latest lost parcel, even if that has been done already."""
+        for order_id, number in list(self.lost)[-1:]:
+            self._run_command(ResolveParcel(order_id, parcel=number, resolution=resolution, earlier_refunds="deduct"))
+
+    def settle_return(self, **terms):
+        result = self._run_command(SettleReturn(ORDER, number=1, **terms))
+        self.oracle.approved_refunds += result.effect.refunded.amount if result.effect.refunded else 0
+        return result
+
+    def ship_replacement(self):
+        for view in list(self.replacements.values()):
+            for number in [number for number, parcel in view.fulfillments.items() if parcel.picking]:
+                self._run_command(ShipParcel(view.order_id, parcel=number))
+
+    def cancel_replacement(self):
+        for order_id in list(self.replacements)[-1:]:
+            self._run_command(CancelOrder(order_id))
 
     def edit(self, change, *how):
         """Edit the order. `how` is `paid_by`, or the options of the payment for the amount that the preview shows."""
@@ -283,14 +333,12 @@ class Scenario:
             self.step(action)
         facts = Facts()
         facts.payment_token = lambda: self._checkout({"stored"})
-        facts.contents = lambda action: dict(by_line(self.view.fulfillments[action.parcel].units))
-        shop = SimpleNamespace(view=lambda _order_id: self.view, do=self._follow_advice)
+        facts.contents = lambda action: dict(by_line(self._views()[action.order_id].fulfillments[action.parcel].units))
+        facts.prepare = self._note_advice
+        shop = SimpleNamespace(view=lambda order_id: self._views()[order_id], do=self._follow_advice)
         clerk = Clerk(shop, facts, Random(seed) if seed else None, self.trace)
-        waiting = clerk.work_through(ORDER)
-        for action, _ in clerk.done:
-            if action.name is ActionName.SETTLE:
-                self.oracle.repaid[action.item.partition("-")[0]] += action.amount.amount
-        return waiting
+        waiting = [item for order_id in list(self.replacements) for item in clerk.work_through(order_id)]
+        return waiting + clerk.work_through(ORDER)
 
     # Time and the network
 
@@ -311,6 +359,7 @@ class Scenario:
             self.processor.process_batch()
 
     def poll(self):
+        self.has_unseen_change = False
         self.polled_at = self.store.now()
         catch_up(self.inbox, self.reader.list_events)
         self.processor.process_batch()
@@ -334,6 +383,8 @@ class Scenario:
         self._act(action)
         if not self.paused:
             self._run_worker()
+            if self._is_at_rest():
+                self._check_at_rest()
 
     def finish(self):
         """Let the order finish unaided and check it. Cancel the rest, decide the disputes and check the balance.
@@ -361,6 +412,26 @@ class Scenario:
         shipped = [parcel for parcel in self.view.fulfillments.values() if parcel.handed_over]
         self.oracle.check_balance(shipped, self._items())
 
+    def _is_at_rest(self):
+        """Return whether the product has heard of all changes at Stripe, and no payment call awaits its retry."""
+        payment = self.view.payment
+        is_busy = payment.open or payment.needs_sync() or payment.unsettled_surcharges() or self.view.order.editing
+        return self.view.order.placed and not (self.has_unseen_change or self.inbox.pending or is_busy)
+
+    def _check_at_rest(self):
+        cancelled = by_line(self.view.order.cancelled)
+        wanted = [units(line, line.quantity - cancelled[line.number]) for line in self.view.placed.lines]
+        self.oracle.check_money_owed([item for item in wanted if item.quantity], self._items())
+        self.oracle.check_recorded_balance(balance(self.view))
+        for (order_id, number), resolution in self.lost.items():
+            view = self._views()[order_id]
+            if not resolution and f"parcel-{number}" not in [item.key for item in order_problems.order_items(view)]:
+                self.oracle.check_unlisted_loss(view.fulfillments[number].units)
+
+    def _views(self):
+        views = {ORDER: self.view, **self.replacements}
+        return {order_id: with_originals(view, views.get) for order_id, view in views.items()}
+
     def _items(self):
         """Return the order's items, including the dismissed ones."""
         process = structs.replace(self.view.process, dismissed=frozenset())
@@ -371,7 +442,7 @@ class Scenario:
             self.step(f"wait {minutes}")
             head = None
             while head != (head := self.store.head()):
-                for action in ("ship", "poll", "wait 2"):
+                for action in ("ship", "ship_replacement", "poll", "wait 2"):
                     self.step(action)
                 assert head < 1000, "loop: the order keeps recording events"
             self.races.clear()
@@ -401,12 +472,13 @@ class Scenario:
                     self._check_release()
                     self.oracle.check_no_alert(self.inbox.done)
                 return
-            self.shop.wake(self.worker, ORDER)
+            self.shop.wake(self.worker, *self._views())
             step_once(self.worker)
         raise AssertionError(f"loop: {[run.key.step.value for run in runs]} keep running")
 
     def _on_request(self, request):
         if WORKER_KEY not in request.headers["authorization"]:
+            self.has_unseen_change |= request.method == "POST" and self.view.order.placed is not None
             return self._handle(request)
         self._run_races()
         before, reply = self.oracle.captures(), self._handle(request)
@@ -436,7 +508,12 @@ class Scenario:
         self._write(request)
         before = self._released().keys()
         for stream, event in request.events:
-            if not stream.startswith("stock-"):
+            order_id = order_id_of(stream)
+            if order_id and order_id != ORDER:
+                view = self.replacements.get(order_id) or OrderView(order_id=order_id)
+                self.replacements[order_id] = extend(view, stream, [event])
+                self.trace(f"    {type(event).__name__} of {order_id}: {event.summary()}")
+            elif order_id:
                 self.view = extend(self.view, stream, [event])
                 self.trace(f"    {type(event).__name__}: {event.summary()}")
                 self.oracle.outside += self.collected.get(event.number, 0) if isinstance(event, OrderEdited) else 0
@@ -480,6 +557,12 @@ class Scenario:
     def _execute(self, command, **fields):
         return self._run_command(command(ORDER, **fields)).effect
 
+    def _note_advice(self, item, action):
+        if action.name is ActionName.SETTLE:
+            self.oracle.repaid[action.item.partition("-")[0]] += action.amount.amount
+        if item.key.startswith("parcel-") and action.name is ActionName.DISMISS:
+            self.lost[action.order_id, int(item.key.split("-")[1])] = action.name
+
     def _follow_advice(self, command):
         result = self._run_command(command)
         self._run_worker()
@@ -488,11 +571,13 @@ class Scenario:
     def _run_command(self, command):
         """Run an operator's command, and tell the oracle what the operator has decided."""
         result = self.shop.handler.execute(command, actor="ada")
-        if isinstance(command, RefundOrder) and result.effect.refunded:
-            self.oracle.approved_refunds += result.effect.refunded.amount
+        if isinstance(command, RefundOrder | ResolveParcel | ResolveCancelledReplacement):
+            self._note_compensation(command, result.effect)
         if isinstance(command, CollectPayment) and result.effect.settled:
             self.oracle.written_off += result.effect.settled.amount
-        if isinstance(command, ReleaseOrder) and self.view.order.holds.keys() <= {"fraud-review"}:
+            self.oracle.collected += result.effect.settled.amount if command.how == "elsewhere" else 0
+        is_release = isinstance(command, ReleaseOrder) and command.order_id == ORDER
+        if is_release and self.view.order.holds.keys() <= {"fraud-review"}:
             # The operator accepts the visible losses, except a review whose hold still waits for its approval.
             for alert in self.oracle.alerts:
                 recorded = self.view.payment.fraud_alerts.get(alert.object_id)
@@ -500,6 +585,23 @@ class Scenario:
             for loss in self.oracle.losses:
                 loss.accepted = loss.object_id in self._recorded_losses()
         return result
+
+    def _note_compensation(self, command, effect):
+        """Note a refund or a replacement. It must not exceed the request, nor pay for goods that have arrived."""
+        at_stripe = effect.refunded.amount if effect.refunded else 0
+        outside = effect.owed.amount if effect.owed else 0
+        self.oracle.approved_refunds += at_stripe
+        self.oracle.approved_outside += outside
+        if isinstance(command, RefundOrder):
+            assert command.amount in {None, at_stripe + outside}, f"amount: {command} approves {effect}"
+        elif isinstance(command, ResolveParcel):
+            parcel = self._views()[command.order_id].fulfillments[command.parcel]
+            earlier = self.lost.get((command.order_id, command.parcel))
+            limit = price([parcel]) + self.oracle.step - 1 if earlier in {"", ActionName.DISMISS} else 0
+            assert at_stripe + outside <= limit, f"refunded twice: {command} approves {effect}"
+            self.lost[command.order_id, command.parcel] = command.resolution
+        elif command.resolution != "none":
+            assert self.lost, f"refunded twice: the advice compensates {command.order_id}, but no parcel is lost"
 
     def _select(self, kind, condition):
         """Return a list with at most one matching Stripe object."""

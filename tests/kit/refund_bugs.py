@@ -1,0 +1,25 @@
+"""Seeded bugs in refunds, which both the goods model and the payment model must find."""
+
+from orderwright.domain.process import scheduling
+from orderwright.domain.process.payments import balance
+from orderwright.domain.process.returns import found_parcels, refund_coverage
+
+_excess = balance._excess
+
+
+def _defer_refunds(view):
+    return () if view.has_unshipped_goods() else balance.refunds_due(view)
+
+
+def _double_excess(view, gateway, value):
+    return min(2 * _excess(view, gateway, value), gateway.held)
+
+
+REFUND_BUGS = {
+    "a refund waits for the last parcel": (scheduling, "refunds_due", _defer_refunds),
+    "cancelled goods are refunded twice": (balance, "_excess", _double_excess),
+    "a lost parcel is not listed": (refund_coverage, "of_undelivered_parcels", lambda _view: {}),
+    "a found parcel is compensated": (found_parcels, "has_original_arrived", lambda _view: False),
+    "the balance omits repayments": (balance, "_repaid_outside", lambda *_: 0),
+}
+"""The arguments of `monkeypatch.setattr` for each bug."""
