@@ -316,6 +316,8 @@ class CollectPayment(OrderCommand):
         settled = self.effect(change).settled
         if settled is None or self.amount != settled.amount:
             self._require_amount(due or settled)
+        if self.amount and not settled and self.amount != view.payment.collected_elsewhere:
+            raise CommandRefused("nothing is due, and another amount is already recorded", field="amount")
         return changes
 
     def _repeats_payment(self, context: CommandContext) -> bool:

@@ -15,6 +15,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
+from orderwright.infrastructure.gateways.no_payments import NoPaymentGateway
 from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, ProductNames
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
@@ -99,7 +100,7 @@ class Services:
 
     def payments(self) -> outside.PaymentGateway:
         """Build the payment gateway adapter."""
-        gateway: outside.PaymentGateway = self._adapter("payment", http.HttpPaymentGateway, {})
+        gateway: outside.PaymentGateway = self._adapter("payment", http.HttpPaymentGateway, {"none": NoPaymentGateway})
         return gateway
 
     def carrier(self) -> outside.Carrier:

@@ -11,7 +11,7 @@ from typing import NoReturn
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.values import Money, format_money
-from orderwright.infrastructure.gateways.provider import PaymentFeatures, Provider
+from orderwright.infrastructure.gateways.provider import PaymentFeatures
 
 
 class NoPaymentGateway:
@@ -40,9 +40,4 @@ def _reject_charge(amount: Money, _token: str) -> NoReturn:
     )
 
 
-NO_PAYMENTS = Provider(
-    name="none",
-    service="payment",
-    build=lambda _context: NoPaymentGateway(),
-    payments=PaymentFeatures(has_gateway=False, validate=_reject_charge),
-)
+NO_PAYMENTS = PaymentFeatures(has_gateway=False, validate=_reject_charge)

@@ -14,7 +14,6 @@ from orderwright.infrastructure.gateways.stripe.provider import STRIPE
 
 PROVIDERS: tuple[Provider, ...] = (
     STRIPE,
-    NO_PAYMENTS,
     EASYPOST,
     SMTP,
 )
@@ -43,6 +42,8 @@ def forbids_simulator(service: str, settings: Settings) -> bool:
 
 def payment_features(settings: Settings) -> PaymentFeatures:
     """Return the limits and abilities of the configured payment service."""
+    if settings.payment_service == "none":
+        return NO_PAYMENTS
     provider = selected("payment", settings)
     return provider.payments if provider else PaymentFeatures()
 

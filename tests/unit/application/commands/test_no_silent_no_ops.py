@@ -186,7 +186,7 @@ ROWS = [
     Row(
         then(picking, c.CancelOrder("o1"), c.ShipParcel("o1", parcel=1, tracking="T1")),
         c.CollectPayment("o1", how="elsewhere"),
-        {"how": "written_off"},
+        {"how": "written_off", "amount": 100},
     ),
     Row(picking, AddComment("o1", note="called"), {"note": "called again"}),
     Row(then(picking, c.HoldOrder("o1")), c.DismissItem("o1", item="hold-1", note="seen"), {"item": "hold-2"}),

@@ -84,7 +84,7 @@ def test_secrets_are_not_shown(file: Path) -> None:
         ({"log_level": "loud"}, "log_level (flag)"),
         ({"warehouses": ()}, "warehouses (flag)"),
         ({"warehouses": [{"id": "A+B"}]}, "warehouses.0.id (flag): must be 1 to 32 letters"),
-        ({"payment_service": "paypal"}, "payment_service (flag): must be stripe, an http(s):// URL or"),
+        ({"payment_service": "paypal"}, "payment_service (flag): must be stripe, none, an http(s):// URL or"),
         ({"risk_countries": "de"}, "risk_countries.0 (flag): must be a two-letter uppercase country code"),
     ],
 )
