@@ -1,5 +1,5 @@
--- The payment status now follows the order's balance, which includes prepayments and money outside the gateway. Only the
--- projector can compute a balance, so it rebuilds the `order_summary` read model. Older projectors must not do that.
+-- The payment status now follows the order's balance, which includes prepayments and money outside the gateway. SQL cannot
+-- compute a balance, so `migrate up` or a projector refills the `order_summary` read model. Older projectors must not.
 
 SELECT end_older_processes();
 

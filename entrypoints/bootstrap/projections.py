@@ -1,7 +1,7 @@
 """Build the components that update and rebuild read models, including custom projections listed in the settings."""
 
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 
 import structlog
@@ -48,6 +48,15 @@ class Projections:
     def install(self) -> list[str]:
         """Create the tables of new custom projections, and return those projections' names."""
         return [model.name for model in self._custom if install(self._dsn, model)]
+
+    def refill(self, *, on_start: Callable[[str], object]) -> None:
+        """Apply the events to each built-in read model that a migration has reset. A projector can finish this work."""
+        for status in self.status(list(READ_MODELS)):
+            if status.head and not status.position:
+                on_start(status.name)
+                with closing(projections.PostgresProjector(self._dsn, [status.name])) as projector:
+                    while projector.advance().more:
+                        pass
 
     def projector(
         self, leases: LeaseManager, heartbeat: HeartbeatPort | None = None, listener: AppendListener | None = None

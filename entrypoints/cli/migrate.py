@@ -21,6 +21,8 @@ def up(cli: Cli) -> None:
         migrations = runtime.maintenance.migrations()
         applied = migrations.up(on_progress=lambda name: cli.echo(f"applied {name}"))
         migrations.verify()
+        if applied:
+            runtime.maintenance.projections().refill(on_start=lambda name: cli.echo(f"recomputing {name}"))
         created = runtime.maintenance.projections().install() if cli.settings.projections else []
     for name in created:
         cli.echo(f"created the tables of {name}")

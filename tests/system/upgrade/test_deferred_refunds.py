@@ -55,6 +55,9 @@ def test_a_deferred_refund_is_paid_once(empty_database, simulator, stripe_accoun
 
     run(new, "migrate up")
     run(new, "jobs audit")
+    run(new, GUIDE.span("jobs rebuild"))
+    statuses = {row["order_id"]: row["payment"] for row in run(new, "orders list --json").json()}
+    assert statuses == {"A-1": "paid", "A-2": "partially_refunded", "A-3": "partially_refunded"}
     with new.running("worker"):
         await_event(new, "Refunded", "payment-A-1")
         await_event(new, "StepFailed", "process-A-2")

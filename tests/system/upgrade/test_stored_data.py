@@ -67,7 +67,6 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
     before = cli_snapshot(old)
 
     assert program.call("migrate", "up").code == 0
-    assert program.call("replay", "order_summary").code == 0  # migration 0087 has emptied it
     rescheduled = ".orders.A-2.runs[0]."  # migration 0075 makes a backorder's job due at once
     changed = {text.split()[0] for text in differences(before, cli_snapshot(program))}
     assert changed == {f"{rescheduled}due_at", f"{rescheduled}wake_at"}
