@@ -160,7 +160,7 @@ class OrderDesk:
     ) -> bool:
         """Request a refund, which a worker then sends to the payment gateway.
 
-        Without `lines`, `shipping` or `amount`, the entire remaining paid amount is refunded.
+        Without `lines`, `shipping` or `amount`, all shipped goods are refunded.
 
         Args:
             order_id: The shop's order ID.

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.period_reports import payment_rows
 from orderwright.application.reports.sales import sales_rows
 from orderwright.domain.order.editing import NewLine, Swap
 from tests.kit.payments.scenario import run
@@ -36,6 +37,14 @@ def prepaid():
 
 def line(sku, amount, quantity=1, **fields):
     return {"sku": sku, "quantity": quantity, "amount": amount, **fields}
+
+
+def test_the_payments_less_the_sales_are_paid_but_not_shipped(prepaid):
+    prepaid.ship()
+    prepaid.take_back("o1", {1: 1})
+    net = sum(row.net for row in payment_rows(prepaid.store, ALL_DAYS))
+    sold = sum(row.total + row.repaid for row in sales_rows(prepaid.store, ALL_DAYS))
+    assert (net - sold) * 100 == POT["amount"]
 
 
 def test_each_parcel_and_return_has_its_stated_tax(prepaid):

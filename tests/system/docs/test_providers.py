@@ -90,8 +90,14 @@ def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, 
     with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):
         await_that(lambda: program.call("reconcile").code == 0, interval_s=0.2)
         assert "test mode" in program.call("doctor", "--all").out
-        command = STRIPE.blocks("sh")[1].replace("12111", port)
-        payment = json.loads(subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout)
+        pay, save = (block.replace("12111", port) for block in STRIPE.blocks("sh")[1:])
+        decline = pay.replace("payment_method=pm_card_visa", STRIPE.span("payment_method=pm_card"))
+        payment, declined, card = (
+            json.loads(subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout)
+            for command in (pay, decline, save)
+        )
+        assert declined["error"]["payment_intent"]["id"].startswith("pi_")
+        assert (card["customer"][:4], card["id"][:3]) == ("cus_", "pm_")
         assert (payment["status"], payment["amount_capturable"]) == ("requires_capture", 2480)
 
 
