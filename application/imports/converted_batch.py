@@ -16,6 +16,8 @@ from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
+from orderwright.application.submission.totals import PayableCheck, require_payable
+from orderwright.domain.errors import CommandRefused
 
 _TOO_LARGE = (FieldError(field="order", reason="exceeds the size limit for one order; check the order ID column"),)
 
@@ -91,7 +93,13 @@ class Preview:
     totals: dict[str, int]
 
 
-def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Preview:
+def preview(
+    file: OrderFile,
+    *,
+    keep: int,
+    rejects: Writer | None = None,
+    check_payable: PayableCheck = lambda _amount, _token: None,
+) -> Preview:
     """Read the whole file and keep the first `keep` valid orders."""
     tally, totals = Tally(), Counter[str]()
     orders: list[dict[str, Any]] = []
@@ -100,11 +108,17 @@ def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Pre
             batch = ConvertedBatch(file, records, rejects)
             for record, skipped in batch.skipped:
                 batch.warn_if_unshipped_items(record, skipped)
-            for _, converted, submission in batch.valid:
+            for record, converted, submission in batch.valid:
+                try:
+                    require_payable(submission, check_payable)
+                except CommandRefused as refusal:
+                    problem = FieldError(field=refusal.field or "order", reason=refusal.reason)
+                    batch.reject(record, submission.order_id, (problem,))
+                    continue
+                batch.tally.accepted += 1
                 totals[submission.currency] += submission.total
                 if converted.order and len(orders) < keep:
                     orders.append(converted.order)
-            batch.tally.accepted = len(batch.valid)
             tally.add(batch.tally.report())
     except UnreadableTextError as error:
         tally.stopped = str(error)

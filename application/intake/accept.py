@@ -30,6 +30,7 @@ from orderwright.application.ports.encryption import CustomerKey, KeyDrafts, Key
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
 from orderwright.application.submission.to_event import with_bundles
+from orderwright.application.submission.totals import PayableCheck, require_payable
 from orderwright.domain import id_encoding
 from orderwright.domain import order as orders
 from orderwright.domain.bundles import Recipes
@@ -39,7 +40,6 @@ from orderwright.domain.process import OrderView, Policy, order_stream, react
 from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import require_order_id
-from orderwright.domain.values import Money
 
 log = structlog.get_logger()
 
@@ -105,7 +105,7 @@ class Intake:
         actor: str = "intake",
         clock: Callable[[], float] = monotonic,
         is_open: Callable[[], bool] = lambda: True,
-        check_payable: Callable[[Money, str], object] = lambda _amount, _token: None,
+        check_payable: PayableCheck = lambda _amount, _token: None,
         before_storing: Callable[[], object] = lambda: None,
         prune_keys: Callable[[Collection[str]], object] = lambda _owners: None,
         zone: tzinfo = UTC,
@@ -247,11 +247,8 @@ class Intake:
 
     def _validate_payment(self, order: OrderSubmission) -> None:
         """Reject a new order that cannot be charged. Exempt existing orders, so that resubmission stays idempotent."""
-        due = order.total - sum([part.amount for part in order.settled])
-        if order.payment is None or not due:
-            return
         try:
-            self._check_payable(Money(amount=due, currency=order.currency), order.payment.token)
+            require_payable(order, self._check_payable)
         except CommandRefused:
             if not self._exists(order):
                 raise

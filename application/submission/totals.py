@@ -4,12 +4,15 @@ After this distribution, the line amounts plus shipping and fees equal the order
 part of an order therefore causes no rounding errors.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.application.submission.validation_errors import FieldError
-from orderwright.domain.values import spread
+from orderwright.domain.values import Money, spread
+
+PayableCheck = Callable[[Money, str], object]
+"""Raises `CommandRefused` if the payment service cannot charge this amount to this token."""
 
 _MAX_DISPLAYED_AMOUNT = 10**12
 """Larger amounts are omitted from errors, because they could be card numbers."""
@@ -36,8 +39,16 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
     if order.payment is None and settled < order.total:
         yield FieldError(
             field="payment",
-            reason="is missing; it is required unless the order is free or fully settled (paid outside the gateway)",
+            reason="is missing, and `settled` does not cover the total; list all that was paid outside the gateway in "
+            "`settled`, or add a token unless `payment_service` is `none`",
         )
+
+
+def require_payable(order: OrderSubmission, check: PayableCheck) -> None:
+    """Raise `CommandRefused` if the payment service cannot charge the part of the total that is not settled."""
+    due = order.total - sum([part.amount for part in order.settled])
+    if order.payment and due:
+        check(Money(amount=due, currency=order.currency), order.payment.token)
 
 
 def _tax_and_discount_errors(order: OrderSubmission) -> Iterator[FieldError]:

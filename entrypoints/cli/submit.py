@@ -82,8 +82,10 @@ def submit(  # noqa: PLR0913 - one argument per option
         rejects_file = stack.enter_context(_open_rejects(rejects, file, export))
         if dry_run and export:
             from orderwright.application.imports.converted_batch import preview
+            from orderwright.entrypoints.bootstrap.external_services import Gateway
 
-            result = preview(export, keep=PREVIEW_ORDERS, rejects=rejects_file)
+            check_payable = Gateway(cli.settings, stack).payment_features.validate
+            result = preview(export, keep=PREVIEW_ORDERS, rejects=rejects_file, check_payable=check_payable)
             _print_preview(cli, result, rejects)
             return exit_code(result.report)
         report = _submit(

@@ -91,7 +91,9 @@ def test_a_shop_that_takes_every_payment_runs_without_a_gateway(program, query):
     services = {"payment": "none", "mail": "none", "risk": "none", "carrier": "manual", "warehouse": "manual"}
     assert program.call("init", *(f"--{name}-service={value}" for name, value in services.items())).code == 0
     reason = "EUR 5.00 would have to be charged, but `payment_service` is `none`"
-    assert reason in program.call("submit", "-", stdin=order_line(1)).err
+    for options in ([], ["--dry-run"]):
+        result = program.call("submit", "-", *options, stdin=order_line(1))
+        assert (result.code, reason in result.err) == (1, True)
     with ready(program) as (_, url), Client.connect(url, token=create_token(program)) as client:
         [refused] = client.submit_many([order_line(1)])
         assert reason in refused.errors[0].reason

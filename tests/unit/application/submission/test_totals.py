@@ -96,7 +96,8 @@ def test_fully_settled_order_needs_no_payment() -> None:
     event = placed(settled=[marketplace], payment=None)
     assert (event.payment_token, event.settled[0].by, event.settled_elsewhere()) == ("", "Marketplace", 3080)
     assert reason(payment=None) == (
-        "payment: is missing; it is required unless the order is free or fully settled (paid outside the gateway)"
+        "payment: is missing, and `settled` does not cover the total; list all that was paid outside the gateway in "
+        "`settled`, or add a token unless `payment_service` is `none`"
     )
     assert reason(settled=[marketplace, marketplace]) == "settled: is more than the total"
 
