@@ -22,6 +22,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
@@ -257,6 +258,8 @@ def _waiting(
     if scheduled:
         job = scheduled[0]
         message = f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for"
+        if release_date(view) and view.order.backorders:
+            message = f"This paid preorder reserves its units, which stock levels count as backordered. {message}"
         tone = "waits" if job.last_error else "moves"
         return BlockingReason(tone, message, _last_error(job), job.due_at, for_staff=in_words(message))
     if order.outcome is not None:

@@ -331,7 +331,12 @@ class CollectPayment(OrderCommand):
             )
 
     def _refuse_for_declined_order(self, view: OrderView, due: Money | None) -> None:
-        """Say what to do instead, if the payment was declined and no goods have shipped unpaid."""
+        """Say what to do instead, if the payment is unfinished or declined and no goods have shipped unpaid."""
+        if view.payment.open and view.payment.open.operation == "authorize":
+            raise CommandRefused(
+                "the payment may still succeed at the gateway, where a customer can retry a declined checkout; try "
+                "again once the order is on hold, or cancel the payment at the provider to end the wait"
+            )
         self._require_amount(due)
         if due:
             raise CommandRefused(

@@ -334,7 +334,10 @@ class RecordDelivery(OrderCommand):
 
     def notice(self, after: OrderView) -> str:
         if order_ids := found_parcels.unneeded_replacements(after):
-            return f"the customer no longer needs the replacement {', '.join(map(decode_id, order_ids))}"
+            return (
+                f"the goods were replaced by {', '.join(map(decode_id, order_ids))}; cancel a replacement that has not "
+                "shipped, and see the needs-attention list for one that has"
+            )
         return ""
 
     def _record(self, view: OrderView, number: int, context: CommandContext) -> Changes:

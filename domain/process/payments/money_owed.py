@@ -41,7 +41,11 @@ def money_owed(view: OrderView) -> list[Item]:
     read = view.process.shop.last_read
     outside = money.owed_outside - (read.pending_refunds if read else 0)  # the shop is already paying these
     if outside > 0:
-        means = "" if read else f" (paid by {' / '.join(part.by for part in view.placed.settled)})"
+        names = " / ".join(part.by for part in view.placed.settled if part.by != "elsewhere")
+        ways = [f"by {names}"] if names else []
+        if any(part.by == "elsewhere" for part in view.placed.settled):
+            ways.append("elsewhere")
+        means = "" if read else f" (paid {' and '.join(ways)})"
         cause = f"to the customer{means} after a cancellation or refund"
         items += _debt_item(view, "outside", outside, cause, _outside_advice(view))
     return items

@@ -157,6 +157,7 @@ class EmailRenderer:
             "one_line": template_context.one_line,
             "return_fee": amount(fee.amount, fee.currency, locale_) if fee else "",
             "outside_refund": amount(outside.amount, outside.currency, locale_) if outside else "",
+            "has_prices": bool(details.currency),  # a free replacement has none
             "refunds_difference": details.refunds_difference,
             "includes_approval": details.approval == "is_unsent",
         }

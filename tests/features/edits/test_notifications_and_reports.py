@@ -115,6 +115,7 @@ def test_cancellations_after_an_edit_name_only_the_units_that_they_cancel(shop):
     assert list(sent) == ["order_placed", "lines_cancelled", "order_cancelled"]
     assert ("1 x Big pot" in sent["lines_cancelled"], "Big pot" in sent["order_placed"]) == (True, False)
     assert "items:\n\n- 3 x cup: €10.00\n\n" in sent["order_cancelled"]
+    assert "We will refund any payment" in sent["order_cancelled"]
 
 
 def test_each_email_describes_its_own_edit(shop):

@@ -2,7 +2,7 @@
 
 import re
 from contextlib import closing
-from datetime import date
+from datetime import date, timedelta
 
 import pytest
 
@@ -14,7 +14,7 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
-from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.order import SettledElsewhere, ShippingPolicy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.stock.promise_dates import Promise, PromiseRules
 from orderwright.domain.values import by_line
@@ -213,6 +213,16 @@ def test_an_order_whose_labelled_parcel_waits_for_written_off_units_shows_their_
     status = describe_status(summary(shop), view, promise, shop.store.runs(), {}, now=shop.store.now())
     assert summary(shop).stage == "labelled"
     assert status.message == "Backordered: 1 unit is out of stock. The stock is expected on 2026-02-15."
+
+
+def test_the_status_of_a_paid_preorder_names_its_reservation(shop):
+    shop.restart(reserve_paid_preorders=True)
+    now = shop.store.now()
+    paid = (SettledElsewhere(by="PayPal", amount=4499),)
+    shop.submit(placed_at=now, not_before=now + timedelta(days=12), settled=paid, payment_token="")
+    status = describe_status(summary(shop), shop.view("o1"), Promise(), shop.store.runs(), {}, now=shop.store.now())
+    assert status.message.startswith("This paid preorder reserves its units")
+    assert status.at == now + timedelta(days=12)
 
 
 def test_the_status_of_a_cancelled_order_says_that_charged_goods_are_in_transit(sent_anyway):

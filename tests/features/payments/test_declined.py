@@ -228,6 +228,36 @@ def test_a_customer_who_also_pays_at_the_provider_gets_that_payment_back(stripe_
     assert shop.view("o1").order.closed == "delivered"
 
 
+def test_staff_learn_how_to_end_the_wait_for_an_unfinished_checkout(stripe_shop):
+    shop = stripe_shop
+    shop.fill(pot=1)
+    token = shop.stripe.post("payment_intents", {"amount": 4499, "currency": "eur"})["id"]
+    shop.submit(payment_token=token)
+    with pytest.raises(CommandRefused, match="cancel the payment at the provider to end the wait"):
+        shop.do(PAID)
+    shop.stripe.post(f"payment_intents/{token}/cancel", {})
+    shop.advance(minutes=2)
+    shop.do(PAID)
+    shop.ship()
+    assert shop.view("o1").order.closed == "delivered"
+
+
+def test_a_saved_card_that_is_declined_holds_the_order_at_once(stripe_shop):
+    stripe_shop.submit(payment_token=stripe_shop.stripe.saved_card("pm_card_chargeCustomerFail"))
+    assert list(stripe_shop.view("o1").order.holds) == ["AWAITING_PAYMENT"]
+
+
+def test_a_payment_made_elsewhere_is_refunded_by_line_and_not_by_amount(shop):
+    declined_at_once(shop)
+    shop.do(PAID)
+    shop.ship()
+    with pytest.raises(CommandRefused):
+        shop.do(c.RefundOrder("o1", amount=500))
+    shop.do(c.RefundOrder("o1", lines={2: 1}))
+    [item] = order_items(shop.view("o1"))
+    assert "EUR 30.00 is owed to the customer (paid elsewhere)" in item.problem
+
+
 def test_a_restore_that_lost_the_payment_neither_cancels_the_order_nor_ships_it_twice(shop):
     declined_at_once(shop)
     backup = shop.back_up()

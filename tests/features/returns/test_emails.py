@@ -170,3 +170,10 @@ def test_the_refund_of_a_replacements_return_names_its_fee(stocked, inbox):
     stocked.take_back(replacement, {2: 1}, fee=250)
     [refund] = (text_of(email) for email in inbox if "Erstattung" in email["Subject"])
     assert "Rücksendegebühr von 2,50\xa0€" in refund
+
+
+def test_the_cancellation_of_a_free_replacement_promises_no_refund(stocked, inbox):
+    replacement = stocked.take_back("o1", {2: 1}, resolution="replace").replacement_id
+    stocked.do(c.CancelOrder(replacement))
+    [email] = (email for email in inbox if "storniert" in email["Subject"])
+    assert "bezahlt" not in text_of(email) + html_of(email)
