@@ -393,7 +393,8 @@ def _owed_by_staff(view: OrderView, gateway: GatewayAccount, value: int) -> tupl
     failed -= failed_refunds.failed_again(payment, currency).total()  # they are owed as the refunds that they repeated
     since = min(refund.refunds_before for refund in attempts)
     failed -= sum(refund.amount() for number, refund in payment.refunds.items() if refund.automatic and number > since)
-    failed -= automatic + repaid_debts(view)
+    # No automatic refund pays a settled refund, because `held` counts that as repaid.
+    failed = max(failed - automatic, _settled_but_unpaid(view)) - repaid_debts(view)
     still_held = gateway.held + failed_refunds.uncovered_since_settlement(payment, currency).total() - automatic
     owed = max(overpaid, min(failed, still_held))
     failed = max(0, min(failed, still_held - overpaid))

@@ -16,7 +16,7 @@ from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ORDER_MISSING
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.balance import balance, refund_limit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
@@ -108,7 +108,7 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
         is_certain = debt == "overpayment" or not view.payment.taken_back()  # the total of the lost disputes
     settle = Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)
     actions: tuple[Action, ...] = (settle,)
-    if debt == "overpayment":
+    if debt == "overpayment" and amount.amount <= refund_limit(view):
         actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
     wait = wait_for_payment(view)
     if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
