@@ -85,6 +85,14 @@ REGRESSIONS = {
     "an edit is charged after the customer has replaced a refunded payment": (
         "automatic: stripe_refund 500; submit; edit add stored session; stripe_refund; new_payment automatic; clerk 2"
     ),
+    "Stripe cannot refund an overpayment, because a clerk has settled a refund of that money": (
+        "automatic: race 3 cancel 2; lag submit; race 5 poll; settle_refund failed; edit add stored; "
+        "race 1 prevent listed 800; clerk 3"
+    ),
+    "the refund at Stripe that paid a settled refund fails before an automatic refund": (
+        "automatic oldest: lag submit; cancel 1; stripe_refund; settle_refund failed; new_payment automatic; clerk 0; "
+        "lag settle_refund failed; new_payment automatic"
+    ),
 }
 
 
@@ -115,22 +123,22 @@ def history_that_finds(bug, expected, known_seed, **options):
 
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
-    "no sync after a wait": (243, "release", sync, "_has_waited", returns(False)),
+    "no sync after a wait": (261, "release", sync, "_has_waited", returns(False)),
     "no hold after a loss": (13, "release", sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
-    "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
+    "external captures pay for nothing": (151, "overcharge", capture_amounts, "unused_credit", returns(0)),
     "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
     "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
     "unused payments are not voided": (17, "authorization", sync, "_unused_payments", returns(())),
-    "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
-    "fraud alerts place no hold": (7, "fraud", fraud_alerts, "hold_changes", returns(())),
+    "shortfalls are not listed": (1, "unlisted", order_problems, "order_items", hides("shortfall")),
+    "fraud alerts place no hold": (25, "fraud", fraud_alerts, "hold_changes", returns(())),
     "captures ignore reviews": (1141, "fraud", scheduling, "capture_awaits_review", returns(False)),
-    "a resolved dispute counts twice": (145, "overstated", payment_state, "_resolving_refund", returns("")),
-    "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
+    "a resolved dispute counts twice": (300, "overstated", payment_state, "_resolving_refund", returns("")),
+    "money owed is not listed": (91, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
 EDIT_BUGS = {
-    "an edit needs no payment": (36, "release", edits, "_spare_money", returns(9999)),
+    "an edit needs no payment": (46, "release", edits, "_spare_money", returns(9999)),
     "a sync compares a payment that is being charged": (
         40,
         "ledger",
@@ -154,6 +162,12 @@ def test_the_properties_hold_in_random_histories(batch):
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_the_properties_hold_in_histories_that_once_failed(name):
     run(REGRESSIONS[name])
+
+
+def test_a_clerk_refunds_a_prepaid_order_whose_parcel_and_replacement_are_lost():
+    scenario = run("automatic: submit; ship; lose; claim replace; ship_replacement; lose; clerk")
+    assert list(scenario.lost.values()) == ["replace", "refund"]
+    assert [refund["amount"] for refund in scenario.account.all("refund")] == [4999]
 
 
 @pytest.mark.parametrize("options", ["", "unlink_reviews"])
@@ -239,7 +253,7 @@ def test_random_histories_catch_a_seeded_bug(name):
         pytest.param("cancelled goods are refunded twice", "refunded twice", 0, marks=pytest.mark.night),
         pytest.param("a lost parcel is not listed", "owed", 0, marks=pytest.mark.night),
         pytest.param("a found parcel is compensated", "refunded twice", 0, marks=pytest.mark.night),
-        pytest.param("the balance omits repayments", "balance", 0, marks=pytest.mark.night),
+        pytest.param("the balance omits repayments", "balance", 3, marks=pytest.mark.night),
     ],
 )
 def test_random_histories_catch_a_seeded_bug_in_refunds(bug, expected, seed):

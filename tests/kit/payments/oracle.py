@@ -14,10 +14,10 @@ NOTICE_WITHIN = timedelta(hours=2)
 
 
 def price(parcels):
-    return _price_of_units([item for parcel in parcels for item in parcel.units])
+    return price_of_units([item for parcel in parcels for item in parcel.units])
 
 
-def _price_of_units(units):
+def price_of_units(units):
     return sum(PRICES[item.sku] * item.quantity for item in units) + SHIPPING * any(u.sku != "ebook" for u in units)
 
 
@@ -41,6 +41,7 @@ class Oracle:
         self.resolutions = {}  # the ID of each resolved dispute that Stripe also lists as a refund, by refund ID
         self.approved_refunds = self.written_off = 0
         self.approved_outside = 0  # refunds that staff have approved of money that Stripe did not collect
+        self.deducted = 0  # refunds at Stripe and lost disputes that staff have counted toward lost goods
         self.collected = 0  # the part of `written_off` that the customer has paid in another way
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
         self.paid_again = 0  # replacement payments that the customer's own checkout captured
@@ -68,6 +69,15 @@ class Oracle:
         """Return the disputes that take money. The customer may have it even if the resolving refund has failed."""
         counted = {self.resolutions.get(refund["id"]) for refund in self._refunds()}
         return [item for item in self.account.all("dispute") if item["status"] != "won" and item["id"] not in counted]
+
+    def _taken_back(self):
+        external = [refund for refund in self._refunds() if not refund["metadata"]]
+        return sum(item["amount"] for item in external + self._disputes())
+
+    def deduct(self, units, refunded):
+        """Note that staff have refunded these units, less the money that the customer had already got back."""
+        at_stripe = sum(loss.amount for loss in self.losses if not loss.object_id.startswith("pi_"))
+        self.deducted = min(at_stripe, self.deducted + max(0, price_of_units(units) - refunded))
 
     def check_no_alert(self, processed_events):
         """Check that no known review or warning applies while goods may leave, unless an operator accepted it."""
@@ -124,7 +134,7 @@ class Oracle:
     def check_money_owed(self, wanted, items):
         """Check that money beyond the price of the `wanted` units is on its way back or listed, and only once."""
         paid = self.captures().total() + self.outside
-        value = _price_of_units(wanted)
+        value = price_of_units(wanted)
         returned = sum(item["amount"] for item in self._refunds() + self._disputes()) + self.repaid.total()
         listed = _listed(items, "money_owed")
         listed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
@@ -139,10 +149,8 @@ class Oracle:
 
     def check_unlisted_loss(self, units):
         """Check that money which has gone back can explain why a lost parcel is not listed."""
-        external = [refund for refund in self._refunds() if not refund["metadata"]] + self._disputes()
-        returned = self.approved_refunds + self.approved_outside + self.repaid["external_refund"]
-        returned += sum(item["amount"] for item in external)
-        assert returned >= _price_of_units(units) - SHIPPING, f"owed: {units} are lost, and only {returned} went back"
+        returned = self.approved_refunds + self.approved_outside + self.repaid["external_refund"] + self._taken_back()
+        assert returned >= price_of_units(units) - SHIPPING, f"owed: {units} are lost, and only {returned} went back"
 
     def check_recorded_balance(self, balance):
         paid = self.captures().total() + self.outside + self.collected
@@ -173,13 +181,16 @@ class Oracle:
         paid_by_hand = self.repaid.total() - self.repaid["outside"]
         kept -= paid_by_hand
         outside = [item for item in items if item.key.startswith("outside-")]
-        unused = max(0, self.outside - price(shipped)) + self.approved_outside - self.repaid["outside"]
+        approved = self.approved_outside
+        if all(item.sku == "ebook" for parcel in shipped for item in parcel.units):
+            approved = max(0, approved - SHIPPING)  # the unused money includes the shipping
+        unused = max(0, self.outside - price(shipped)) + approved - self.repaid["outside"]
         assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
         items = [item for item in items if item not in outside]
         value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
         owed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
-        minimum = value - self.approved_refunds - self.written_off
+        minimum = value - self.approved_refunds - self.deducted - self.written_off
         assert kept - owed <= value, f"unlisted: surplus, {state}"
         assert kept + missing >= minimum - self.repaid["external_refund"], f"unlisted: deficit, {state}"
         assert kept - owed + missing <= value, f"overstated: too much is listed as missing, {state}"

@@ -37,7 +37,7 @@ from orderwright.infrastructure.simulator.stripe.request_handler import RequestH
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.orders import an_order, units
-from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle, price
+from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle, price_of_units
 from tests.kit.payments.storage import ORDER, Bindings, Inbox
 from tests.kit.servers.stripe import InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
@@ -188,15 +188,15 @@ class Scenario:
     # The carrier
 
     def lose(self):
-        """Lose the latest parcel in transit, which can be that of a replacement."""
-        in_transit = [
+        """Report the latest parcel as lost, which can be a replacement. The fake carrier has called it delivered."""
+        shipped = [
             (view.order_id, number)
             for view in self._views().values()
             for number, parcel in view.fulfillments.items()
-            if parcel.handed_over and parcel.warehouse() and not (parcel.delivered or parcel.undelivered)
+            if parcel.handed_over and parcel.warehouse() and not parcel.undelivered_at
         ]
-        for order_id, number in in_transit[-1:]:
-            self._run_command(RecordDelivery(order_id, parcel=number, outcome="lost"))
+        for order_id, number in shipped[-1:]:
+            self._run_command(RecordDelivery(order_id, parcel=number, outcome="lost", correct=True))
             self.lost[order_id, number] = ""
 
     def find(self):
@@ -594,14 +594,19 @@ class Scenario:
         self.oracle.approved_outside += outside
         if isinstance(command, RefundOrder):
             assert command.amount in {None, at_stripe + outside}, f"amount: {command} approves {effect}"
-        elif isinstance(command, ResolveParcel):
-            parcel = self._views()[command.order_id].fulfillments[command.parcel]
-            earlier = self.lost.get((command.order_id, command.parcel))
-            limit = price([parcel]) + self.oracle.step - 1 if earlier in {"", ActionName.DISMISS} else 0
-            assert at_stripe + outside <= limit, f"refunded twice: {command} approves {effect}"
+            return
+        view = self._views()[command.order_id]
+        if isinstance(command, ResolveParcel):
+            goods = view.fulfillments[command.parcel].units
+            is_owed = self.lost.get((command.order_id, command.parcel)) in {"", ActionName.DISMISS}
             self.lost[command.order_id, command.parcel] = command.resolution
-        elif command.resolution != "none":
-            assert self.lost, f"refunded twice: the advice compensates {command.order_id}, but no parcel is lost"
+        else:
+            goods = view.order.cancelled
+            is_owed = bool(self.lost)
+        assert is_owed or command.resolution == "none", f"refunded twice: nothing is owed for {command}"
+        assert at_stripe + outside < price_of_units(goods) + self.oracle.step, f"amount: {command} approves {effect}"
+        if command.resolution == "refund" and command.earlier_refunds == "deduct":
+            self.oracle.deduct(goods, at_stripe + outside)
 
     def _select(self, kind, condition):
         """Return a list with at most one matching Stripe object."""
