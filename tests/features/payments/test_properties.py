@@ -124,16 +124,16 @@ def history_that_finds(bug, expected, known_seed, **options):
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
     "no sync after a wait": (261, "release", sync, "_has_waited", returns(False)),
-    "no hold after a loss": (13, "release", sync, "_holds", returns(())),
+    "no hold after a loss": (24, "release", sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
     "external captures pay for nothing": (151, "overcharge", capture_amounts, "unused_credit", returns(0)),
     "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
     "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
-    "unused payments are not voided": (17, "authorization", sync, "_unused_payments", returns(())),
+    "unused payments are not voided": (33, "authorization", sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (1, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (25, "fraud", fraud_alerts, "hold_changes", returns(())),
-    "captures ignore reviews": (1141, "fraud", scheduling, "capture_awaits_review", returns(False)),
+    "captures ignore reviews": (1534, "fraud", scheduling, "capture_awaits_review", returns(False)),
     "a resolved dispute counts twice": (300, "overstated", payment_state, "_resolving_refund", returns("")),
     "money owed is not listed": (91, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
@@ -251,7 +251,7 @@ def test_random_histories_catch_a_seeded_bug(name):
     [
         ("a refund waits for the last parcel", "owed", 30),
         pytest.param("cancelled goods are refunded twice", "refunded twice", 0, marks=pytest.mark.night),
-        pytest.param("a lost parcel is not listed", "owed", 0, marks=pytest.mark.night),
+        pytest.param("a lost parcel is not listed", "owed", 4, marks=pytest.mark.night),
         pytest.param("a found parcel is compensated", "refunded twice", 0, marks=pytest.mark.night),
         pytest.param("the balance omits repayments", "balance", 3, marks=pytest.mark.night),
     ],
