@@ -26,6 +26,7 @@ from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Condition, Kind
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.stock.attention import unknown_sku_item
 from orderwright.domain.streams import order_stream, warehouse_and_sku
 from orderwright.domain.values import Money
@@ -183,6 +184,8 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         job = describe_step(row.step, row.subject) if row.step else f"process a message from {row.subject}"
         problem = f"Could not {job}"
         advice = "Fix the cause and retry it, or discard it."
+        if row.step == Step.REFUND:
+            advice = "Follow the order's item about this refund, because the customer may already have the money."
         actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
     elif kind is Kind.DISCARDED:
         problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"

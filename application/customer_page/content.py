@@ -20,6 +20,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.payments.balance import balance, outside_account
+from orderwright.domain.process.payments.refunds import amount_awaiting_decision
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money, Units, by_line, subtract_units
@@ -227,7 +228,8 @@ def _refunds(view: OrderView) -> tuple[Money, Money]:
     owed_outside = money.owed_outside
     if shop.last_read or view.process.shop_changes:
         owed_outside = min(owed_outside, max(0, outside_account(view).approved - repaid))
-    return view.money(money.refunded - at_provider + repaid), view.money(at_provider + money.unsent + owed_outside)
+    unsent = money.unsent - amount_awaiting_decision(view)
+    return view.money(money.refunded - at_provider + repaid), view.money(at_provider + unsent + owed_outside)
 
 
 def _status(view: OrderView, parcels: set[str], *, is_complete: bool) -> str:

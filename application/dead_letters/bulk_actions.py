@@ -19,6 +19,7 @@ from orderwright.application.ports.dead_letters import Filter, FilterTerm
 PAGE_SIZE = 200
 BATCH_INTERVAL_S = 0.25
 MAX_REPORTED = 1_000
+_MAY_REPEAT = "this refund may repeat an earlier one; decide on it separately, by its ID or its order"
 
 Decide = Callable[[Sequence[int]], list[Outcome]]
 
@@ -61,6 +62,9 @@ class Redrive:
         total = self.source.count(matching)
         tally = RedriveProgress(total if self.limit is None else min(total, self.limit))
         batch_size = PAGE_SIZE if self.rate is None else max(1, min(PAGE_SIZE, int(self.rate * BATCH_INTERVAL_S)))
+        names_orders = any(
+            term.field in {"order", "id"} and not (term.negated or term.within) for term in criteria.terms
+        )
         after = 0
         started_at = self.clock()
         while tally.done + tally.not_done < tally.total:
@@ -72,7 +76,9 @@ class Redrive:
             tally.stopped = self.wait(max(0.0, next_batch_at - self.clock()))
             if tally.stopped:
                 break
-            tally.add(self.decide([record.id for record in page]))
+            skipped = set() if names_orders else self.source.possibly_repeated_refunds(page)
+            tally.add([Outcome(letter=key, done=False, message=_MAY_REPEAT) for key in sorted(skipped)])
+            tally.add(self.decide([record.id for record in page if record.id not in skipped]))
             self.on_progress(tally.done + tally.not_done, tally.total)
             after = page[-1].id
         return tally

@@ -15,10 +15,11 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside_text import PLACEHOLDER
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.steps import can_resolve
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
-Resolution = Literal["unknown_outcome", "refused_refund"]
+Resolution = Literal["unknown_outcome", "refused_refund", "repeated_refund"]
 
 
 class HistoryEntry(NamedTuple):
@@ -78,6 +79,8 @@ class DeadLetterQuery:
             return None
         if view.order.placed is None:
             return None
+        if awaits_decision(view, job[1:]):
+            return "repeated_refund"
         if is_rejected_refund(view, job):
             return "refused_refund"
         return "unknown_outcome" if can_resolve(view, job) else None

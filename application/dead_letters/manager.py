@@ -46,8 +46,9 @@ from orderwright.domain.event import TimelineEvent
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried, steps
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.streams import dead_letter_stream
@@ -120,6 +121,15 @@ class DeadLetterManager:
         """Return instructions for resolving a dead letter."""
         context = self._load_context([record])
         return context.read_error(record) or advice(record, context.orders)
+
+    def possibly_repeated_refunds(self, records: Sequence[DeadLetterRecord]) -> set[int]:
+        """Return the IDs of the refunds that wait for an operator to compare them with an earlier refund."""
+        jobs = {record.id: record.run for record in records if record.run and record.run.step is Step.REFUND}
+        readable, _ = self._load_orders(sorted({job.order_id for job in jobs.values()}))
+        views = {view.order_id: view for view in readable}
+        return {
+            key for key, job in jobs.items() if job.order_id in views and awaits_decision(views[job.order_id], job[1:])
+        }
 
     def dry_run(self, ids: Sequence[int]) -> list[DryRunResult]:
         """Predict the effect of retrying these dead letters, without changing anything."""

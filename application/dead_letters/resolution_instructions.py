@@ -10,6 +10,7 @@ from orderwright.domain.process import steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import task_of
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution, describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
 from orderwright.domain.values import format_money
@@ -41,6 +42,9 @@ def custom_step_options(view: OrderView, job: JobKey) -> str:
 
 
 def _job_advice(record: DeadLetterRecord, job: JobKey, view: OrderView) -> str:
+    if awaits_decision(view, job[1:]):
+        number, _, _ = view.payment.share_of(job.ordinal)
+        return _POSSIBLE_REPETITION.format(id=record.id, order=shell_quote_id(job.order_id), number=number)
     if is_rejected_refund(view, job):
         return _REFUND.format(id=record.id)
     if options := custom_step_options(view, job):
@@ -87,6 +91,11 @@ _REFUND = """The customer has not received this refund. To retry it with a new i
 If you refunded it another way, such as by bank transfer, record that:
     orderwright dlq resolve {id} --happened --reference <the transfer> --reason <how you know>
 The rest of the order is not affected."""
+_POSSIBLE_REPETITION = """This refund was not sent, because an earlier refund may be for the same cancelled goods.
+If it is, withdraw this one:
+    orderwright payments withdraw {order} {number}
+Only if the customer is owed both refunds, send this one:
+    orderwright dlq retry {id} --reason <what each refund is for>"""
 _JOB = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>
 If it can never succeed: orderwright dlq discard {id} --reason <why>"""
 _CUSTOM_STEP = """The worker failed to {job}.

@@ -143,7 +143,7 @@ class EditOrder(OrderCommand):
             settled=money_or_none(view, edit.due if edit.paid_by else 0),
             released=money_or_none(view, to_release(view, value_after) - to_release(view, value_before)),
             refunded=refunded,
-            refund_condition=refund_condition(view) if refunded else "",
+            refund_condition=refund_condition(edited, refunded) if refunded else "",
             owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),

@@ -26,7 +26,6 @@ from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_pa
 from orderwright.domain.process.payments.amount_due import due_before_shipping, record_payment
 from orderwright.domain.process.payments.balance import refundable_for_shipped
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.values import Money, by_line, format_money
@@ -123,7 +122,7 @@ class RefundOrder(OrderCommand):
         return requested == sum(share.amount.amount for part in gateway for share in part.shares)
 
     def notice(self, after: OrderView) -> str:
-        if any(awaits_decision(after, job) for job in refunds.unsent_refund_jobs(after)):
+        if refunds.amount_awaiting_decision(after):
             return "A refund may repeat the one for the cancelled goods, so it waits in the needs-attention list."
         if orders.HoldReason.PAYMENT_REVIEW in after.order.holds and refunds.is_refunded_in_full(after):
             return "The order is on hold, because its whole payment is refunded. Cancel or release it."

@@ -24,6 +24,7 @@ from orderwright.domain.process.payments.balance import (
     to_release,
 )
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
+from orderwright.domain.process.payments.repeated_refunds import possibly_paid_by_staff
 from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
 from orderwright.domain.process.shipping.surplus import units_without_skus
 from orderwright.domain.values import Money, Units
@@ -64,7 +65,7 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     captures_deferred_amount = is_final and capture_awaits_last_parcel(view)  # no last parcel will come now
     return Effect(
         refunded=refund,
-        refund_condition=refund_condition(view, is_final=is_final) if refund else "",
+        refund_condition=refund_condition(_as_cancelled(view, units), refund, is_final=is_final) if refund else "",
         released=money_or_none(view, released),
         reduced=money_or_none(view, to_charge(view, before.amount) - still_to_charge - released),
         captured=money_or_none(view, still_to_charge) if captures_deferred_amount else None,
@@ -77,10 +78,12 @@ def _as_cancelled(view: OrderView, units: Counter[int]) -> OrderView:
     return replace(view, order=replace(view.order, cancelled=cancelled))
 
 
-def refund_condition(view: OrderView, *, is_final: bool = False) -> str:
-    """Return what delays the refund for cancelled or removed goods, or an empty string."""
+def refund_condition(view: OrderView, refund: Money, *, is_final: bool = False) -> str:
+    """Return what delays the refund for goods that `view` already omits, or an empty string."""
     if view.payment.has_open_dispute():
         return "if the dispute is won"
+    if possibly_paid_by_staff(view, refund):
+        return "once you confirm that an earlier refund was not for these goods"
     if is_final:
         return ""
     if awaits_recovery(view):

@@ -180,6 +180,12 @@ class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         ordinals = {share.ordinal for share in refund.shares.values()}
         if operation and operation.ordinal in ordinals:
             raise CommandRefused(commands.WAITING_FOR_GATEWAY)
+        was_sent = any(share.tries for share in refund.shares.values())
+        if self.how == "elsewhere" and refund.may_repeat and not was_sent:
+            raise CommandRefused(
+                f"refund {self.number} may repeat an earlier refund. If the customer already has this money, withdraw "
+                "the refund, so that it is not counted twice; otherwise retry it"
+            )
         owed_states = {share.state for share in refund.shares.values() if share.is_owed()}
         if owed_states == {"pending"}:
             raise CommandRefused(f"refund {self.number} is pending at the payment provider; wait for its result")

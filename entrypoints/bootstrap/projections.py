@@ -49,7 +49,7 @@ class Projections:
         """Create the tables of new custom projections, and return those projections' names."""
         return [model.name for model in self._custom if install(self._dsn, model)]
 
-    def refill(self, *, on_start: Callable[[str], object]) -> None:
+    def refill(self, *, on_start: Callable[[str], object] = lambda _name: None) -> None:
         """Apply the events to each built-in read model that a migration has reset. A projector can finish this work."""
         for status in self.status(list(READ_MODELS)):
             if status.head and not status.position:

@@ -100,7 +100,10 @@ class Storage:
         """
         dsn = self.dsn()
         if self._settings.database_url is None:
-            migrate.up(dsn)
+            if migrate.up(dsn):
+                from orderwright.entrypoints.bootstrap.projections import Projections
+
+                Projections(dsn, direct=dsn).refill()
         elif pending := migrate.check(dsn):
             raise Misconfigured(f"the database lacks {summarize_migrations(pending)}: run `orderwright migrate up`")
         return dsn

@@ -271,6 +271,8 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
             "Its authorization has ended, so the goods ship only if you release all holds and a new authorization of "
             f"{charge} succeeds."
         )
+    if unpaid := funding(view, value_remaining(view).amount).unpaid:
+        effect += f" {_format(view, unpaid)} of their price has gone back, so first cancel any goods that this was for."
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):

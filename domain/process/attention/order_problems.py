@@ -67,6 +67,7 @@ def order_rules() -> tuple[Rule, ...]:
         shipping.surplus_items,
         _check_items,
         payments.shortfall_items,
+        payments.deducted_refund_items,
         payments.dispute_items,
         payments.payment_check_items,
         expiry_items,

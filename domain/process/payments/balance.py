@@ -385,7 +385,8 @@ def _owed_by_staff(view: OrderView, gateway: GatewayAccount, value: int) -> tupl
     automatic = _automatic_refund(view, gateway, value)
     overpaid = _excess(view, gateway, value) - automatic
     if overpaid and _without_purpose(payment):  # such a refund may have returned it
-        overpaid = max(0, overpaid - min(_without_purpose(payment), gateway.reductions))
+        reductions = _reductions_by_amount(view, gateway.received - gateway.unexplained)
+        overpaid = max(0, overpaid - min(_without_purpose(payment), max(0, reductions)))
     attempts = [refund for refund in payment.failed_external_refunds().values() if refund.amount.currency == currency]
     if not attempts:
         return overpaid, 0
@@ -463,15 +464,24 @@ def refunded_at_provider(view: OrderView) -> int:
     return max(0, min(gateway.unexplained, -surplus_funds(view, gateway, values.value_not_cancelled(view).amount)))
 
 
+def deducted_from_cancellations(view: OrderView) -> int:
+    """Return the `unexplained` money that took the place of a refund for cancelled goods."""
+    gateway = gateway_account(view)
+    ordered = values.value_ordered(view)
+    beyond_total = max(0, gateway.received - view.payment.returned_credit(ordered.currency) - ordered.amount)
+    return max(0, gateway.unexplained - refunded_at_provider(view) - beyond_total)
+
+
 def _shortfall(view: OrderView, gateway: GatewayAccount) -> int:
     """Return the money that went back unintentionally, as far as it leaves shipped goods unpaid or exceeds the payment."""
     payment = view.payment
     if not (payment.external_refunds or payment.disputes):
         return 0
     currency = view.placed.total.currency
-    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
+    # Orderwright had sent these refunds for shipped parcels. They count as external only because a restore lost them.
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
-    unintended = gateway.unexplained - sum(refund.amount.amount for refund in recovered if not refund.failed)
+    intended = [refund for refund in recovered if not refund.failed and refund.capture != payment.prepayment_id]
+    unintended = gateway.unexplained - sum(refund.amount.amount for refund in intended)
     # Staff may have repaid a part of a rejected payment that the provider then refunded in full.
     rejected = payment.returned_credit(currency)
     unintended += max(0, min(rejected, rejected + repaid_debts(view) - payment.captured_externally(currency)))

@@ -18,7 +18,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ORDER_MISSING
 from orderwright.domain.process.payments.balance import balance, refund_limit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision, is_repeated_at_provider
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money, format_money
@@ -187,12 +187,16 @@ def _possibly_repeated_refund(view: OrderView, number: int, amount: Money) -> It
     refund = view.payment.refunds[number]
     problem = f"Refund {number} of {format_money(amount)} is not sent, because Orderwright has refunded as much for cancelled goods"
     advice = "If both refunds are for the same goods, withdraw this one. Otherwise retry its failed step."
-    if refund.automatic:
+    if is_repeated_at_provider(view, number):
+        problem = (
+            f"Refund {number} of {format_money(amount)} is not sent, because staff have since refunded at the provider"
+        )
+    elif refund.automatic:
         problem = (
             f"Refund {number} of {format_money(amount)} for cancelled goods is not sent, because an earlier refund by "
             f"staff may have paid {format_money(view.money(refund.may_repeat))} of it"
         )
-    if refund.may_repeat < amount.amount:
+    if 0 < refund.may_repeat < amount.amount:
         advice += " After a withdrawal, Orderwright refunds the difference."
     item = _unconfirmed_refund(view, number, amount)
     advice, actions = wait_for_payment(view) or (advice, item.actions)

@@ -31,7 +31,13 @@ from orderwright.domain.process.payments.balance import (
     refundable_outside,
     refunds_due,
 )
-from orderwright.domain.process.payments.capture_amounts import incurs_fees, paid_units, units_not_cancelled
+from orderwright.domain.process.payments.capture_amounts import (
+    incurs_fees,
+    paid_units,
+    units_not_cancelled,
+    value_handed_over,
+    value_not_cancelled,
+)
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
@@ -102,8 +108,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         may_repeat=may_repeat,
     )
     if not owed:
-        changes = on_payment(view, command)
-        return changes + _hold_unpaid_goods(view, changes, amount, now)
+        return _with_hold_if_unpaid(view, on_payment(view, command), now)
     remainder = OutsideRefundApproved(
         amount=Money(amount=owed, currency=placed.total.currency),
         refund=len(view.payment.refunds) + 1 if amount else 0,
@@ -132,7 +137,7 @@ def approve_due_refunds(view: OrderView, now: datetime) -> Changes:
         )
         for due in refunds_due(view)
     ]
-    return on_payment(view, *refunds)
+    return _with_hold_if_unpaid(view, on_payment(view, *refunds), now)
 
 
 def is_refunded_in_full(view: OrderView) -> bool:
@@ -142,12 +147,14 @@ def is_refunded_in_full(view: OrderView) -> bool:
     return gateway.reductions > 0 and gateway.held <= 0 and not (money.paid_elsewhere or money.due)
 
 
-def _hold_unpaid_goods(view: OrderView, refund: Changes, amount: int, now: datetime) -> Changes:
-    """Ask staff whether the goods still ship, if this refund returns the last of their money."""
-    concerns_unshipped = view.can_cancel() and not view.order.is_ending() and amount > refundable_for_shipped(view)
-    if not (concerns_unshipped and is_refunded_in_full(after(view, refund))):
-        return ()
-    return on_order(view, PlaceHold(reason=HoldReason.PAYMENT_REVIEW, note="refunded in full", by="payment", at=now))
+def _with_hold_if_unpaid(view: OrderView, refund: Changes, now: datetime) -> Changes:
+    """Add a hold if the refund returns the last of the money for unshipped goods. Staff decide whether they ship."""
+    can_stop_goods = view.can_cancel() and not view.order.is_ending()
+    has_unshipped_value = value_not_cancelled(view).amount > value_handed_over(view).amount
+    if not (refund and can_stop_goods and has_unshipped_value and is_refunded_in_full(after(view, refund))):
+        return refund
+    hold = PlaceHold(reason=HoldReason.PAYMENT_REVIEW, note="refunded in full", by="payment", at=now)
+    return refund + on_order(view, hold)
 
 
 def _awaits_first_parcel(view: OrderView) -> bool:
@@ -156,10 +163,10 @@ def _awaits_first_parcel(view: OrderView) -> bool:
 
 
 def _limit_of_amount(view: OrderView, reason: payments.RefundReason) -> int:
-    """Return the limit of a refund by amount. Goods that will still ship cannot be refunded as not sent."""
+    """Return the limit of a refund by amount. Only a price reduction can use the money for goods that will ship."""
     if reason is payments.RefundReason.NOT_SENT:
         return min(refund_limit(view), refundable_for_shipped(view) + balance(view).to_refund)
-    return refund_limit(view)
+    return refundable_for_shipped(view) if reason in repeated_refunds.FOR_SHIPPED_GOODS else refund_limit(view)
 
 
 def _excess_to_return(view: OrderView, reason: payments.RefundReason) -> int:
@@ -170,15 +177,17 @@ def _excess_to_return(view: OrderView, reason: payments.RefundReason) -> int:
 
 def _possible_repetition(view: OrderView, amount: int, reason: payments.RefundReason) -> int:
     """Return the amount if a worker may have refunded it already. Refuse it if the reason leaves no doubt."""
-    if amount <= 0 or not repeated_refunds.is_paid_by_worker(view, amount, reason):
+    if amount <= 0 or reason not in {payments.RefundReason.NOT_SENT, payments.RefundReason.GOODWILL}:
         return 0
-    if reason is payments.RefundReason.NOT_SENT:
+    matches = repeated_refunds.matches_automatic_refund(view, amount)
+    if matches and reason is payments.RefundReason.NOT_SENT:
         raise CommandRefused(
             "Orderwright has already approved the refund for the cancelled goods; see the order's refunds. If this "
-            "refund is for something else, give another reason",
+            "refund is for something else, give the reason 'other'",
             field="reason",
         )
-    return amount
+    resembles = view.has_unshipped_goods() and repeated_refunds.resembles_automatic_refund(view, amount)
+    return amount if matches or resembles else 0
 
 
 def _validate_amount(placed: OrderPlaced, amount: int, *, is_itemized: bool) -> None:
@@ -309,6 +318,13 @@ def unsent_refund_jobs(view: OrderView) -> Iterator[LocalJobKey]:
                 yield Step.REFUND, fulfillment_number(parcel), share.ordinal
 
 
+def amount_awaiting_decision(view: OrderView) -> int:
+    """Return the approved refunds that staff have yet to confirm, because they may repeat other refunds."""
+    jobs = [job for job in unsent_refund_jobs(view) if repeated_refunds.awaits_decision(view, job)]
+    shares = [view.payment.share_of(ordinal)[2] for _, _, ordinal in jobs]
+    return sum(share.amount.amount for share in shares if share.amount.currency == view.placed.total.currency)
+
+
 def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Send a share (the part of a refund for one capture), unless it failed before and an operator must decide."""
     number, parcel, share = view.payment.share_of(key.ordinal)
@@ -336,6 +352,8 @@ def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
         amount=share.amount,
         request_digest=view.payment.refunds[number].request_digest,
     )
+    if pending and repeated_refunds.is_repeated_at_provider(view, number):
+        return StepResult(request=request, inquire=True, may_resend=False)
     return external_call(changes, request, pending.started_at if pending else None, context)
 
 

@@ -77,7 +77,17 @@ def start_for_claim(view: OrderView, parcel: int | None) -> datetime | None:
     """Return `since` for a claim on this parcel or, with None, on the cancelled units of a replacement."""
     if view.returns.link:
         return view.returns.link.at
-    return view.fulfillments[parcel].left_at if parcel else None
+    if not parcel:
+        return None
+    shipped = view.fulfillments[parcel]
+    if (
+        shipped.created and shipped.picks
+    ):  # staff can report a shipment late, after refunding it at the provider or the shop
+        unexplained = [refund for refund in _refunds(view, shipped.created.at) if not refund.reason]
+        while_picking = sum(refund.unitemized for refund in unexplained if not _is_since(refund.at, shipped.left_at))
+        if while_picking >= goods_value(view, by_line(shipped.units)) > 0:
+            return shipped.created.at
+    return shipped.left_at
 
 
 def units_since(view: OrderView, since: datetime | None) -> Counter[int]:

@@ -85,6 +85,7 @@ def show(context: RequestContext, dead_letter_id: int) -> Page:
         "body": (record.body or b"")[:MAX_BODY_BYTES].decode("utf-8", "backslashreplace") if revealed else "",
         "is_unknown": is_unknown,
         "is_refund": detail.resolution == "refused_refund",
+        "may_repeat_refund": detail.resolution == "repeated_refund",
         "advice": detail.advice.splitlines()[0] if is_unknown else "",
         "may_be_captured": is_unknown and record.run is not None and _is_authorization(record.run),
     }

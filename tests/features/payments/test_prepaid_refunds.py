@@ -8,12 +8,14 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.payments.commands import SyncPayment
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.order.events import SettledElsewhere
+from orderwright.domain.outside import RefundPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import OrderLine
 from tests.kit.orders import eur
+from tests.kit.shop.pipeline import step_once
 from tests.kit.shop.shop import STAFF_SHIP, Shop
 
 PRICES = {"cup": 6000, "pot": 3000, "lid": 2000}
@@ -308,3 +310,106 @@ def test_a_cancellation_that_is_repeated_after_a_restore_refunds_nothing_more(sh
     shop.do(CANCEL_POT)
     shop.release()
     assert finish(shop) == TOTAL - 3000
+
+
+@pytest.mark.parametrize(
+    ("amounts", "cancellations"),
+    [([5000], [{2: 1}, {3: 1}]), ([3000, 2000], [{2: 1, 3: 1}]), ([3000], [{2: 1, 3: 1}]), ([2521], [{2: 1, 3: 1}])],
+)
+def test_staff_are_asked_if_their_refunds_are_near_the_price_of_any_cancelled_goods(shop, amounts, cancellations):
+    submit(shop)
+    for amount in amounts:
+        shop.do(c.RefundOrder("o1", amount=amount))
+    for lines in cancellations:
+        assert shop.do(c.CancelOrder("o1", lines=lines)).effect.refund_condition.startswith("once you confirm")
+        assert refunds(shop) == sorted(amounts)
+        shop.do(c.WithdrawRefund("o1", number=len(shop.view("o1").payment.refunds)))
+    assert finish(shop) == TOTAL - 5000
+    assert shop.items() == []
+
+
+def test_staff_cannot_refund_a_part_of_the_cancelled_goods_again(shop):
+    submit(shop)
+    shop.ship()
+    shop.do(c.CancelOrder("o1"))
+    with pytest.raises(CommandRefused, match="already approved"):
+        shop.do(c.RefundOrder("o1", amount=3000, reason="not_sent"))
+
+
+def test_a_refund_for_returned_goods_cannot_use_the_money_for_unshipped_ones(shop):
+    submit(shop)
+    shop.ship()
+    shop.take_back("o1", {1: 1})
+    with pytest.raises(CommandRefused, match="the maximum is EUR 4.90"):
+        shop.do(c.RefundOrder("o1", amount=4000, reason="returned"))
+
+
+def test_several_refunds_that_return_the_whole_payment_hold_the_unshipped_goods(shop):
+    submit(shop)
+    shop.do(c.RefundOrder("o1", amount=5000))
+    shop.ship()
+    shop.do(c.RefundOrder("o1"))
+    assert recommended(shop) == ["cancel_order"]
+
+
+def test_a_refund_is_not_sent_again_after_staff_have_paid_it_at_stripe(shop):
+    payment = submit(shop)
+    shop.world.faults[RefundPayment] = [Transient("Stripe is unavailable")]
+    send = shop.world.faults[RefundPayment]
+    shop.handler.execute(CANCEL_POT, actor="staff")
+    while send:
+        shop.wake(shop.workers[0], "o1")
+        step_once(shop.workers[0])
+    refund_at_stripe(shop, payment, 3000)
+    shop.do(SyncPayment("o1"))
+    shop.advance(hours=1)
+    assert refunds(shop) == [3000]
+    assert "refund-1" in shop.items()
+
+
+def test_staff_are_asked_about_a_coupon_at_stripe_that_reduces_the_refund_for_cancelled_goods(shop):
+    refund_at_stripe(shop, submit(shop), 500)
+    shop.do(CANCEL_POT)
+    shop.release()
+    assert refunds(shop) == [500, 2500]
+    assert shop.items() == ["deducted-500"]
+    shop.do(c.RefundOrder("o1", amount=500))
+    shop.do(c.DismissItem("o1", item="deducted-500", note="refunded"))
+    assert finish(shop) == TOTAL - 3500
+    assert shop.items() == []
+
+
+def test_goods_that_ship_after_a_restore_has_lost_their_cancellation_are_a_shortfall(shop):
+    submit(shop)
+    backup = shop.back_up()
+    shop.do(CANCEL_POT)
+    shop.restore(backup)
+    shop.work()
+    assert "EUR 30.00 of their price has gone back" in order_items(shop.view("o1"))[0].action
+    shop.release()
+    finish(shop)
+    assert shop.items() == ["shortfall-3000"]
+
+
+def test_the_advice_deducts_the_refund_of_a_lost_parcel_whose_shipment_was_reported_late(shop):
+    refund_at_stripe(shop, submit(shop), 6000)
+    shop.do(SyncPayment("o1"))
+    shop.release()
+    shop.ship(outcome="lost")
+    [item] = [item for item in order_items(shop.view("o1")) if item.kind == "undelivered"]
+    assert item.actions[0].earlier_refunds == "deduct"
+
+
+@pytest.mark.parametrize(("amount", "is_finished"), [(2521, False), (3000, False), (3000, True)])
+def test_a_refund_that_resembles_the_automatic_one_waits_and_cannot_be_recorded_as_paid(shop, amount, is_finished):
+    submit(shop)
+    shop.do(CANCEL_POT)
+    if is_finished:
+        finish(shop)
+    assert "waits in the needs-attention list" in shop.do(c.RefundOrder("o1", amount=amount)).notice
+    with pytest.raises(CommandRefused, match="withdraw the refund"):
+        shop.do(c.SettleMoneyOwed("o1", item="refund-2", note="refunded earlier"))
+    assert refunds(shop) == [3000]
+    shop.do(c.WithdrawRefund("o1", number=2))
+    shop.do(c.RefundOrder("o1", amount=amount, reason="other"))
+    assert sum(refunds(shop)) == 3000 + amount

@@ -62,6 +62,10 @@ def test_a_deferred_refund_is_paid_once(empty_database, simulator, stripe_accoun
         await_event(new, "Refunded", "payment-A-1")
         await_event(new, "StepFailed", "process-A-2")
         await_event(new, "StepFailed", "process-A-3")
+        in_bulk = new.call("dlq", "retry", "--all-matching", "step=refund", "--reason", "outage", "--yes")
+        assert "may repeat an earlier one" in in_bulk.out + in_bulk.err
+        [letter] = run(new, "dlq list order=A-2 --json").json()
+        assert "orderwright payments withdraw A-2 2" in run(new, f"dlq show {letter['id']}").out
         assert refunded() == [3000, 3000, 500]
         assert [money_owed(f"A-{number}") for number in payments] == [[], ["refund-2"], ["refund-2"]]
 
