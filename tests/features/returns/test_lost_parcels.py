@@ -262,7 +262,8 @@ def test_a_goodwill_refund_of_a_prepayment_does_not_cover_a_later_parcel(prepaid
     else:
         prepaid.do(c.RefundOrder("o1", amount=1200))
     prepaid.ship(outcome="lost", lines=lines)
-    assert "refund_parcel" in follow(prepaid)
+    # A refund at the provider gives no reason, and staff may have reported the shipment late, so the advice asks.
+    assert "refund_parcel" in follow(prepaid, condition=Condition.UNRELATED_REFUND if at_provider else None)
     assert sum(prepaid.at_stripe()[1]) == total
 
 
