@@ -1,5 +1,6 @@
 """The needs-attention items for lost and found parcels, open returns and cancelled replacements."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from orderwright.domain.bundles import as_ordered
@@ -7,8 +8,17 @@ from orderwright.domain.event_summary_formatting import format_count, format_uni
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.returns import compensation_advice, eligibility, found_parcels, refund_coverage
+from orderwright.domain.process.payments.money_owed import wait_for_payment
+from orderwright.domain.process.returns import (
+    compensation_advice,
+    eligibility,
+    found_parcels,
+    order_charges,
+    refund_coverage,
+)
+from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.values import format_money
 
 
 def undelivered_items(view: OrderView) -> Iterator[Item]:
@@ -33,6 +43,29 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             action=advice,
             actions=actions if dismiss in actions else (*actions, dismiss),
             amount=view.money(refund_coverage.goods_value(view, coverage.uncovered)),
+        )
+
+
+def kept_charges_items(view: OrderView) -> Iterator[Item]:
+    """Yield the shipping and fees of an order whose parcels were lost and refunded, and whose rest is cancelled."""
+    if not (view.order.closed == "undelivered" and view.order.cancelled) or view.returns.link:
+        return
+    is_all_lost = all(parcel.undelivered == "lost" for parcel in eligibility.shipped_parcels(view).values())
+    if not (is_all_lost and order_charges.are_last_goods(view, Counter())):
+        return
+    amount = view.money(left_to_refund(view))
+    if 0 < amount.amount <= sum(order_charges.not_refunded(view)):
+        refund = Action(ActionName.REFUND_ALL, view.order_id)
+        advice = "Refund that amount, or dismiss this item."
+        advice, actions = wait_for_payment(view) or (advice, (refund, dismiss_action(view, "kept-charges")))
+        yield Item(
+            kind=Kind.UNDELIVERED,
+            key="kept-charges",
+            tag="shipping not refunded",
+            problem=f"The customer got nothing, but has still paid {format_money(amount)} for shipping and fees",
+            action=advice,
+            actions=actions,
+            amount=amount,
         )
 
 

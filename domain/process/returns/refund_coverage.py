@@ -113,6 +113,9 @@ def covers_all_goods(paid: OrderView, since: datetime | None) -> bool:
         return amount > 0 and amount >= refunds.price(paid, not_refunded)
 
     shipped = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
+    departures = [parcel.left_at for parcel in paid.fulfillments.values() if parcel.left_at]
+    if since and departures:  # a refund from before the first reported shipment is not certain to be for it
+        since = max(since, min(departures))
     return covers(amount_since(paid, since), shipped) or covers(amount_since(paid, None), units_not_cancelled(paid))
 
 

@@ -308,3 +308,12 @@ def test_order_fees_are_refunded_once(wrapped):
     assert wrapped.take_back("o1", {1: 3}, order_fees=True).refunded == eur(1300)
     with pytest.raises(CommandRefused, match="already refunded"):
         wrapped.take_back("o1", {2: 1}, order_fees=True)
+
+
+def test_the_advice_refunds_the_shipping_if_the_rest_is_cancelled_after_a_lost_parcel(prepaid):
+    prepaid.ship(outcome="lost", lines={1: 3})
+    follow(prepaid)
+    prepaid.do(c.CancelOrder("o1"))
+    assert "kept-charges" in prepaid.items()
+    follow(prepaid)
+    assert sum(prepaid.at_stripe()[1]) == 4499
