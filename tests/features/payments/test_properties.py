@@ -125,11 +125,11 @@ def history_that_finds(bug, expected, known_seed, **options):
 BUGS = {
     "no sync after a wait": (261, "release", sync, "_has_waited", returns(False)),
     "no hold after a loss": (24, "release", sync, "_holds", returns(())),
-    "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
+    "payment events are ignored": (37, "balance", commands, "is_explained", returns(True)),
     "external captures pay for nothing": (151, "overcharge", capture_amounts, "unused_credit", returns(0)),
-    "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
+    "external refunds count as ours": (1, "balance", payment_state, "_refund", sets(ours=True)),
     "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
-    "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
+    "the catch-up finds nothing": (4, "balance", webhook_events, "list_events", returns(())),
     "unused payments are not voided": (33, "authorization", sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (1, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (25, "fraud", fraud_alerts, "hold_changes", returns(())),
@@ -140,13 +140,13 @@ BUGS = {
 EDIT_BUGS = {
     "an edit needs no payment": (46, "release", edits, "_spare_money", returns(9999)),
     "a sync compares a payment that is being charged": (
-        40,
-        "ledger",
+        213,
+        "refunded twice",
         sync,
         "_is_being_charged",
         returns(False),
     ),
-    "the payment of an edit is charged again": (24, "overcharge", capture_amounts, "has_credit", returns(False)),
+    "the payment of an edit is charged again": (29, "overcharge", capture_amounts, "has_credit", returns(False)),
 }
 
 
@@ -250,9 +250,9 @@ def test_random_histories_catch_a_seeded_bug(name):
     ("bug", "expected", "seed"),
     [
         ("a refund waits for the last parcel", "owed", 30),
-        pytest.param("cancelled goods are refunded twice", "refunded twice", 0, marks=pytest.mark.night),
+        pytest.param("cancelled goods are refunded twice", "refunded twice", 24, marks=pytest.mark.night),
         pytest.param("a lost parcel is not listed", "owed", 4, marks=pytest.mark.night),
-        pytest.param("a found parcel is compensated", "refunded twice", 0, marks=pytest.mark.night),
+        pytest.param("a found parcel is compensated", "refunded twice", 947, marks=pytest.mark.night),
         pytest.param("the balance omits repayments", "balance", 3, marks=pytest.mark.night),
     ],
 )
