@@ -43,7 +43,7 @@ from tests.kit.orders import as_submission, order_document
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 
 STEPS = 60
-GOODWILL = 20
+GOODWILL = 3  # far below every price, because a refund near the price of cancelled goods waits for a decision
 STAFF_HOLDS = ("OTHER", "OTHER", "HIGH_RISK_OF_FRAUD")
 PRODUCTS = ("cup", "cup", "pot", "pot", "set", DOWNLOAD)
 ACTIONS = {
