@@ -5,7 +5,7 @@ a plain-text template for the email.
 
 An email that the shop has not customized comes from `branded/`, which has the wording of each language and one layout
 for each part. Every other email comes from `templates/` and the shop's files. Shops extend and include the files in
-`templates/`, so their names, blocks and existing text must stay.
+`templates/`, so their output must not change.
 
 If the shop overrides the plain-text template but not the HTML template, the email has no HTML version. The built-in
 HTML would not match the shop's wording.
@@ -36,15 +36,6 @@ LOGO_CONTENT_ID = "logo@orderwright.invalid"
 
 _LOCALE_KEY = "_locale"
 _MAX_ITEMS = 100  # Gmail truncates an email at about 100 kB
-_PARTIALS = (
-    "_lines.txt",
-    "_lines.html",
-    "_link.txt",
-    "_link.html",
-    "_reason.html",
-    "_amount_due.txt",
-    "_amount_due.html",
-)
 _NO_DETAILS = EmailDetails()
 _BLANK_LINES = re.compile(r"\n{3,}")
 
@@ -134,7 +125,7 @@ class EmailRenderer:
     def is_customized(self, name: str, facts: template_context.Variables) -> bool:
         """Return whether the shop overrides this email, or a built-in partial in the language of this email."""
         language = self._select_language(name, self._preferred_language(facts))
-        own = (f"{name}.txt", f"{name}.html", *_PARTIALS)
+        own = (f"{name}.txt", f"{name}.html", "_lines.txt", "_lines.html", "_link.txt", "_link.html", "_reason.html")
         paths = ["_layout.html", *(f"{language}/{file}" for file in own)]
         return any(self.files[path].is_custom for path in paths if path in self.files)
 

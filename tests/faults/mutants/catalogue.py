@@ -242,8 +242,11 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M25", "an approved refund does not reduce the refundable amount", "flaky_refunds", "K40"),
         Edit(
             "domain/payment/state.py",
-            "return captured.amount - approved",
-            "return captured.amount",
+            "return (captured.amount if captured else 0) - approved",
+            "return captured.amount if captured else 0",
+        ),
+        Edit(
+            "domain/process/payments/balance.py", "return min(gateway.held, most_", "return min(gateway.received, most_"
         ),
     ),
     _mutant(
@@ -287,9 +290,9 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M30", "a second parcel ships on a used-up authorization", "single_capture", "K8 K35"),
         Edit(
-            "domain/process/payments/steps.py",
-            "    if payment.remainder() > 0 and payment.drawn_on and (",
-            "    if not payment and (",
+            "domain/process/payments/expiry.py",
+            "is_used_up = payment.drawn_on and (",
+            "is_used_up = not payment and (",
         ),
     ),
     _mutant(

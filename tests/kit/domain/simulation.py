@@ -20,6 +20,7 @@ from orderwright.domain.process.core.context import Changes, StreamEvent, on_pay
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments import refunds, unpaid_parcels
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.process.stock import stock_losses
 from orderwright.domain.values import Units
@@ -168,6 +169,8 @@ class Pipeline:
     def resolve_manually(self, key: JobKey) -> None:
         """Resolve a run from the service's permanent records, as an operator would."""
         view = self.views[key.order_id]
+        if awaits_decision(view, key[1:]):  # it can only be retried or withdrawn
+            return
         if is_rejected_refund(view, key):
             self._append(key.order_id, steps.resolve_manually(view, key, True, "by bank", self._context(set())))
             self.dead.discard(key)
