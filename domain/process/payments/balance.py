@@ -485,7 +485,7 @@ def _shortfall(view: OrderView, gateway: GatewayAccount) -> int:
     # Staff may have repaid a part of a rejected payment that the provider then refunded in full.
     rejected = payment.returned_credit(currency)
     unintended += max(0, min(rejected, rejected + repaid_debts(view) - payment.captured_externally(currency)))
-    missing = max(values.value_handed_over(view).amount - gateway.funds, -gateway.held)
+    missing = max(values.value_handed_over(view).amount - gateway.funds, -gateway.held) - _settled_but_unpaid(view)
     return max(0, min(unintended, missing))
 
 

@@ -243,7 +243,9 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
         parcel_amount = capture_amounts.parcel_value(view, key.part)
         other_shares = _combined_shares(view, key.part, parcel_amount)
         amount = sum([share.amount for share in other_shares], parcel_amount)
-        last = _is_final_capture(view, key.part, other_shares)
+        # No call follows one that takes the whole remainder, so it must release what the checkout authorized beyond that.
+        takes_remainder = not view.payment.taken and 0 < amount.amount == view.payment.remainder()
+        last = takes_remainder or _is_final_capture(view, key.part, other_shares)
     command = payments.StartCapture(
         fulfillment_id=parcel_id,
         amount=amount,

@@ -50,6 +50,8 @@ def kept_charges_items(view: OrderView) -> Iterator[Item]:
     """Yield the shipping and fees of an order whose parcels were lost and refunded, and whose rest is cancelled."""
     if not (view.order.closed == "undelivered" and view.order.cancelled) or view.returns.link:
         return
+    if any(parcel.sent for parcel in view.fulfillments.values()):  # the customer may have got cancelled goods
+        return
     is_all_lost = all(parcel.undelivered == "lost" for parcel in eligibility.shipped_parcels(view).values())
     if not (is_all_lost and order_charges.are_last_goods(view, Counter())):
         return

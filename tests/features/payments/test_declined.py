@@ -296,10 +296,13 @@ def test_the_email_and_the_item_name_an_expiry_and_the_amount_that_is_still_due(
 
 
 @pytest.mark.parametrize("language", ["en", "de"])
-@pytest.mark.parametrize("has_own_layout", [False, True])
-def test_every_version_of_the_email_has_the_deadline_and_the_link(shop, tmp_path, language, has_own_layout):
-    if has_own_layout:
-        (tmp_path / "_layout.html").write_text("{% block letter %}{% endblock %}")
+@pytest.mark.parametrize("has_own_template", [False, True])
+def test_every_version_of_the_email_has_the_deadline_and_the_link(shop, tmp_path, language, has_own_template):
+    if has_own_template:
+        (tmp_path / language).mkdir()
+        body = "{{ amount_due }} {{ deadline }} {{ payment_url }}"
+        (tmp_path / language / "payment_declined.txt").write_text(f"Subject: Payment\n\n{body}")
+        (tmp_path / language / "payment_declined.html").write_text(body)
     decline(shop)
     with mail_server_of(shop, payment_url=PAYMENT_URL, mail_templates=tmp_path) as server:
         shop.order(CUPS, email="customer@example.com", language=language)

@@ -18,6 +18,10 @@ from tests.kit.refund_bugs import REFUND_BUGS
 
 BATCH_SIZE = 80
 REGRESSIONS = {
+    "a lost dispute pays a settled refund whose replacement at Stripe has failed": (
+        "automatic oldest: submit; edit downgrade manual; stripe_refund; lag settle_refund failed; dispute; clerk 1; "
+        "lag settle_refund failed"
+    ),
     "a dispute takes back an overpayment that a clerk has already repaid": (
         "clerk: submit; new_payment manual; lag ship; capture; clerk; dispute"
     ),

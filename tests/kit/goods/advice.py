@@ -46,6 +46,8 @@ class Desk(Facts):
         result = model.do(command, may_fail=False)
         if isinstance(command, c.ResolveParcel | c.ResolveCancelledReplacement) and command.shipping:
             model.paid_purchase(command.order_id).is_shipping_refunded = True
+        if isinstance(command, c.RefundOrder) and command.amount is None:  # the shipping of a total loss
+            purchase.is_shipping_refunded = True
         if isinstance(command, c.ResolveParcel):
             model.box_of(command.order_id, command.parcel).replacement = result.effect.replacement_id
         if isinstance(command, c.CollectPayment) and result.effect.settled:

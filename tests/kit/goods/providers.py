@@ -4,6 +4,7 @@ Both providers return captures as (idempotency key, amount). The key of an edit'
 """
 
 from collections import defaultdict
+from random import Random
 
 from tests.kit.checker.provider_ledgers import KEY
 from tests.kit.servers.stripe import MULTICAPTURE
@@ -59,7 +60,7 @@ class Stripe:
         }
         if way == "authorized and saved":
             fields["setup_future_usage"] = "off_session"
-        if self.has_multicapture and way != "prepaid":
+        if self.has_multicapture and way != "prepaid" and Random(f"{order_id} {amount}").random() < 0.7:
             fields |= MULTICAPTURE
         return self.account.post("payment_intents", fields)["id"]
 

@@ -664,6 +664,7 @@ class Warehouse:
             return False
         box.is_lost = False
         box.delivered = True
+        box.tracking = self.parcel(box).tracking  # staff report the parcel, even if its box has an earlier label
         if box.resolution and not self._can_stop(box.replacement):
             self.paid_purchase(box.order_id).found += box.goods
         correction = c.RecordDelivery(box.order_id, parcel=box.number, outcome="delivered", correct=True)

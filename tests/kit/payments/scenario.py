@@ -402,8 +402,9 @@ class Scenario:
         self._quiesce(120)
         self._check_balance()
         if "clerk" in self.options:
-            # If an item gives no amount to settle, a person must work it out.
-            waiting = [item for item in self.clerk() if item.actions[0].name is not ActionName.SETTLE]
+            # If an item gives no amount to settle, a person must work it out. Only a person knows what a refund was for.
+            for_a_person = {ActionName.SETTLE, ActionName.REVIEW_FAILED_REFUNDS}
+            waiting = [item for item in self.clerk() if item.actions[0].name not in for_a_person]
             assert not waiting, f"advice: the clerk can do nothing about {waiting}"
             self._quiesce(120)
             self._check_balance()

@@ -23,6 +23,8 @@ from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
 from orderwright.domain.process.payments.balance import balance, gateway_account, refund_limit
 from orderwright.domain.process.payments.money_owed import money_owed
+from tests.kit.orders import CUPS, POT, eur
+from tests.kit.servers.stripe import MULTICAPTURE
 from tests.kit.shop.stripe_order import AUTOMATIC, CUPS_AND_SHIPPING, TOTAL, OneOrder, cancel, capture, refund
 
 
@@ -426,3 +428,11 @@ def test_credit_for_cancelled_goods_is_refunded_between_two_parcels(shop):
     assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - 334, [])
     shop.ship()
     assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - 334, [])
+
+
+def test_the_last_capture_before_a_free_parcel_releases_what_the_checkout_authorized_too_much(shop):
+    shop.account.behave(multicapture=True)
+    lines = (CUPS, msgspec.structs.replace(POT, amount=0))
+    shop.submit(shop.paid(**MULTICAPTURE), ["cup"], lines=lines, total=eur(CUPS_AND_SHIPPING))
+    shop.ship()
+    assert shop.kept() == CUPS_AND_SHIPPING
