@@ -465,7 +465,9 @@ def test_a_refund_in_the_shop_does_not_cover_a_parcel_that_shipped_later(connect
     shop.execute(c.ReleaseOrder, order, name="shop-1")
     shop.settle()
     shop.execute(c.ShipParcel, order, parcel=1, lines={1: 1}, tracking="T1")
-    shop.execute(c.RecordDelivery, order, parcel=1, outcome="lost", correct=True)
+    shop.settle()  # parcel 1 may have left before the refund, but parcel 2 did not exist then
+    shop.execute(c.ShipParcel, order, parcel=2, lines={1: 1}, tracking="T2")
+    shop.execute(c.RecordDelivery, order, parcel=2, outcome="lost", correct=True)
     shop.settle()
     shop.follow_advice(order, kinds={"undelivered"})
     assert [refund.amount.amount for refund in shop.view(order).process.outside_refunds] == [995]
