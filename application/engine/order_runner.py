@@ -33,15 +33,15 @@ from orderwright.domain.streams import is_stock_stream
 class Call:
     """An external request to send after the append commits.
 
-    If `act` is false, only look up the status of an earlier attempt. `act_within` limits how late it may be sent.
+    If `may_send` is false, only look up the status of an earlier attempt. `send_within` limits how late it may be sent.
     `customer` is the pseudonym whose key encrypts free text in the response.
     """
 
-    run: Job
+    job: Job
     request: Request
     inquire: bool
-    act: bool = True
-    act_within: timedelta | None = None
+    may_send: bool = True
+    send_within: timedelta | None = None
     traceparent: str = ""
     customer: str = ""
 

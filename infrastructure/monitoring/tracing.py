@@ -66,13 +66,13 @@ class OtlpTracer:
 
     def trace_call(self, call: Call, send: Send) -> Answer | Exception:
         """Run `send` in a client span. The span is current only in this thread or greenlet."""
-        key = call.run.key
-        service = dependency_of(call.run)
+        key = call.job.key
+        service = dependency_of(call.job)
         with self._tracer.start_as_current_span(
             f"{service} {key.step}",
             _context(call.traceparent),
             SpanKind.CLIENT,
-            {**_job_attributes(key), "peer.service": service, "orderwright.attempt": call.run.attempts},
+            {**_job_attributes(key), "peer.service": service, "orderwright.attempt": call.job.attempts},
             record_exception=False,
             set_status_on_exception=False,
         ) as span:

@@ -100,7 +100,7 @@ class WorkerLoop:
     def drain(self) -> None:
         """Stop claiming and starting jobs. Afterwards, call `drain_once` instead of `run_once`."""
         self._draining = True
-        self.in_flight.finish(call.run.key for call in self._deps.calls.cancel())
+        self.in_flight.finish(call.job.key for call in self._deps.calls.cancel())
         self.in_flight.drop_unstarted()
 
     def drain_once(self, *, timeout_s: float) -> None:
@@ -113,7 +113,7 @@ class WorkerLoop:
     def _read_mailbox(self, timeout_s: float) -> None:
         for message in self._deps.mailbox.take(MESSAGES_PER_ORDER * self.settings.batch, timeout_s):
             match message:
-                case CallResult(run=job, response=response):
+                case CallResult(job=job, response=response):
                     self.in_flight.add_response(job, response)
                 case WakeUp():
                     self._claims.add_wakeup(message)
@@ -140,7 +140,7 @@ class WorkerLoop:
             authorizing += [
                 result.append_request.lock
                 for result in committed
-                if any(c.run.key.step is Step.AUTHORIZE for c in result.calls)
+                if any(c.job.key.step is Step.AUTHORIZE for c in result.calls)
             ]
         if authorizing and options.carry and Step.ALLOCATE in options.steps:
             self._prefetch_stock(authorizing)
@@ -224,11 +224,11 @@ class WorkerLoop:
         self.in_flight.finish(result.finished)
         self.in_flight.begin(result.deferred)
         for call in result.calls:
-            self.in_flight.hold(call.run)
+            self.in_flight.hold(call.job)
         if not any(key in self.in_flight.held for key in result.order.desired_jobs):
             self.batch.evict([result.append_request.lock])
         for call in result.calls:
-            self._budget.record_call(dependency_of(call.run))
+            self._budget.record_call(dependency_of(call.job))
             self._deps.calls.submit(call)
 
     def _log_failures(self, result: AdvanceResult) -> None:

@@ -29,7 +29,7 @@ class WakeUp:
 class CallResult:
     """The response or error from an external call."""
 
-    run: Job
+    job: Job
     response: Answer | Exception
 
 

@@ -161,7 +161,7 @@ class CallDispatcher:
         """Submit a call to its service's pool. The response is passed to `deliver`."""
         queued = call_pools.QueuedCall(call=call, lease=self._lease(), at=self._clock())
         if self._pool_size:
-            self._pool(dependency_of(call.run)).put(queued)
+            self._pool(dependency_of(call.job)).put(queued)
         else:
             self._inline_queue.append(queued)
             self._execute_inline()
@@ -254,13 +254,13 @@ class CallDispatcher:
 
     def _execute(self, queued: call_pools.QueuedCall, caller: call_pools.Caller) -> None:
         call, lease = queued.call, queued.lease
-        dependency = dependency_of(call.run)
+        dependency = dependency_of(call.job)
         caller.begin(call, self._clock())
         try:
             self._admit(dependency, call, lease)
         except Exception as error:  # noqa: BLE001 - classified by the retry policy like every failure
             if caller.end() is not None:
-                self._deliver(call.run, error)
+                self._deliver(call.job, error)
             return
         started_at = self._clock()
         response = self._telemetry.trace_call(call, lambda: self._call_service(queued))
@@ -274,9 +274,9 @@ class CallDispatcher:
     def _admit(self, dependency: str, call: Call, lease: int | None) -> None:
         """Raise unless the call may start. A call rejected here does not use up an attempt."""
         self._require_lease(lease)
-        if call.run.key.step in self._paused:
-            raise StepPaused(call.run.key.step)
-        self._breakers.admit(dependency, call.run, 2 if call.inquire and call.act else 1)
+        if call.job.key.step in self._paused:
+            raise StepPaused(call.job.key.step)
+        self._breakers.admit(dependency, call.job, 2 if call.inquire and call.may_send else 1)
 
     def _require_lease(self, lease: int | None) -> None:
         """Raise if the lease changed: while this process was suspended, the job may have been handled elsewhere."""
@@ -286,19 +286,19 @@ class CallDispatcher:
     def _check_before_mutation(self, queued: call_pools.QueuedCall) -> None:
         """Raise if the status lookup took so long that it is no longer safe to act on its result."""
         self._require_lease(queued.lease)
-        within = queued.call.act_within
+        within = queued.call.send_within
         if within is not None and self._clock() - queued.at >= within.total_seconds():
             raise Unavailable("the status lookup took so long that the idempotency key may have expired")
 
     def _call_service(self, queued: call_pools.QueuedCall) -> Answer | Exception:
         call = queued.call
-        order_id = call.run.key.order_id
+        order_id = call.job.key.order_id
         try:
             reach("before_call", order_id)
             response: Answer | Exception = self._gateways.call(
                 call.request,
                 inquire_first=call.inquire,
-                act=call.act,
+                act=call.may_send,
                 before_acting=lambda: self._check_before_mutation(queued),
             )
             reach("after_call_before_commit", order_id)
@@ -309,15 +309,15 @@ class CallDispatcher:
     def _encrypt_message(self, call: Call, response: Answer | Exception) -> tuple[Job, Answer | Exception]:
         """Move the response's free text into the job, encrypted, before anything stores or logs the response."""
         if self._encrypt_note is None:
-            return call.run, response
+            return call.job, response
         response, message = separate_message(response)
         if not message:
-            return call.run, response
+            return call.job, response
         try:
             note = self._encrypt_note(call.customer, message)
         except OrderwrightError:  # the result of the call must be recorded even without its text
             note = "the message was lost, because the customer's key was unavailable"
-        return call.run._replace(message=note), response
+        return call.job._replace(message=note), response
 
     def _report(self, dependency: str, job: Job, response: Answer | Exception, elapsed_s: float) -> None:
         if control := self._controls.get(dependency):
@@ -334,8 +334,8 @@ class CallDispatcher:
         if call is None:
             return  # the call finished in the meantime
         pool.abandon(caller)
-        log.error("abandoned a hung call", run=str(call.run.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
+        log.error("abandoned a hung call", run=str(call.job.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
         error = OutcomeUnknown(f"no response from {pool.dependency} within {elapsed_s:.0f} s")
-        self._report(pool.dependency, call.run, error, elapsed_s)
+        self._report(pool.dependency, call.job, error, elapsed_s)
         if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size, pool.size):
             raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

@@ -28,7 +28,7 @@ MUTANTS: tuple[Mutant, ...] = (
             "workers/step_worker/service_calls.py",
             "                call.request,",
             "                __import__('msgspec').structs.replace(call.request,"
-            " key=f'{call.request.key}:{call.run.attempts}')"
+            " key=f'{call.request.key}:{call.job.attempts}')"
             " if hasattr(call.request, 'key') else call.request,",
         ),
     ),

@@ -97,12 +97,12 @@ class SimulatedCallPool:
         except Killed:
             return
         if world.should_inject("killed in call"):
-            world.trace.fault("killed in call", worker.name, str(call.run.key))
+            world.trace.fault("killed in call", worker.name, str(call.job.key))
             worker.die()
 
     def _make(self, call: Call) -> None:
         """Run the call in its own iteration of the pool."""
-        self._dependency = dependency_of(call.run)
+        self._dependency = dependency_of(call.job)
         self._threads.poll()
         self._threads.submit(call)
 

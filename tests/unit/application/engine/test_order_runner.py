@@ -67,7 +67,7 @@ def check_invariants(result: AdvanceResult, order: LoadedOrder, inputs: Inputs) 
     settled = {item.key: item.state for item in request.settled}
     assert set(settled) == input_keys
     running = {key for key, state in settled.items() if state == "running"} | request.carried
-    assert running == {call.run.key for call in result.calls} | {run.key for run in result.deferred}
+    assert running == {call.job.key for call in result.calls} | {run.key for run in result.deferred}
     assert set(result.finished) == input_keys - running
     wanted, before = set(result.order.desired_jobs), set(order.desired_jobs)
     assert {desired.key for desired in request.new_jobs} == wanted - before - input_keys
@@ -256,7 +256,7 @@ def test_late_authorization_of_a_cancelled_order_is_voided() -> None:
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     result = advance(view, answers=[(run(Step.AUTHORIZE), authorization)])
     assert names(result)[:2] == ["Authorized", "LinesCancelled"]
-    assert {call.run.key.step for call in result.calls} == {Step.VOID, Step.NOTIFY}
+    assert {call.job.key.step for call in result.calls} == {Step.VOID, Step.NOTIFY}
 
 
 def test_several_jobs_of_an_order_share_one_append() -> None:

@@ -126,7 +126,7 @@ def test_no_mutation_if_status_lookup_outlasts_idempotency_window(
     recorder, gateway = ResultRecorder(), SlowLookupGateway(takes_s)
     calls = CallDispatcher(gateway, recorder, threads=0, clock=lambda: gateway.now)
     within = None if within_s is None else timedelta(seconds=within_s)
-    calls.submit(replace(void(1, inquire=True), act_within=within))
+    calls.submit(replace(void(1, inquire=True), send_within=within))
     assert gateway.mutations == mutations
     assert isinstance(recorder.results[0][1], Unavailable) == (mutations == 0)
 
@@ -136,7 +136,7 @@ def test_no_mutation_if_queue_wait_outlasts_idempotency_window() -> None:
     gateway.gate.clear()
     calls = CallDispatcher(gateway, recorder, threads=1, clock=lambda: gateway.now)
     calls.submit(void(1))
-    calls.submit(replace(void(2), act_within=timedelta(seconds=7)))  # the status lookup alone takes 5 s
+    calls.submit(replace(void(2), send_within=timedelta(seconds=7)))  # the status lookup alone takes 5 s
     gateway.gate.set()
     await_that(lambda: len(recorder.results) == 2)
     calls.close()
@@ -370,7 +370,7 @@ def test_slow_inline_calls_are_spread_over_iterations(recorder: ResultRecorder) 
     assert gateway.mutations == 1
     calls.poll()
     assert gateway.mutations == 2
-    assert [call.run.key.ordinal for call in calls.cancel()] == [2, 3]
+    assert [call.job.key.ordinal for call in calls.cancel()] == [2, 3]
     calls.poll()
     assert [run.key.ordinal for run, _ in recorder.results] == [0, 1]
 
