@@ -20,7 +20,7 @@ from benchmarks.preloaded_database import COPY_ORDERS, TEMPLATE_ORDERS
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.submission import order_lines, submitted_per_s
 from orderwright import Accepted, Client
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 COPIES_PER_STATEMENT = 50  # few enough to sort in memory

@@ -18,7 +18,7 @@ from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.api.context import Context
 from orderwright.application.api.orders import get_order
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.stock.commands import ReceiveStock
 from orderwright.application.stock.incoming_stock import ExpectStock
 from orderwright.application.stock.promises import PromiseQuery

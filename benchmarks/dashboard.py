@@ -34,7 +34,7 @@ from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.submission import code_of, customer_name
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime

@@ -21,7 +21,7 @@ from orderwright.application.ports.event_feed import EventFilter
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.period_reports import REPORTS
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.faults.signals import children_of
 

@@ -17,7 +17,7 @@ import psycopg
 from benchmarks.flow import ADDRESS, Case, _stop_worker, _worker, fresh_database
 from orderwright.application.ports.encryption import wrap_unencrypted
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain import process as processes
 from orderwright.domain.order import OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Person

@@ -9,7 +9,7 @@ import psycopg
 from benchmarks.flow import Case, _row, _stock_up, _worker, fresh_database
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.sizing import _role, _wait_until
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 WARMUP_S = 45.0

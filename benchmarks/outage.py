@@ -27,7 +27,7 @@ import psycopg
 
 from benchmarks.flow import LABEL_BYTES, _accept, _order_id, _place, fresh_database
 from orderwright.application.breakers.model import State, Transition
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database

@@ -15,7 +15,7 @@ import psycopg
 
 from benchmarks.flow import Case, _stock_up, fresh_database, process_orders
 from benchmarks.machine import describe
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.embedded import find_binaries
 

@@ -18,7 +18,7 @@ from benchmarks.resource_usage import postmaster_of
 from orderwright.application.files.csv_export import csv_chunks
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.sales import SalesRow, sales_rows
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 ALL_DAYS = Period(date(2000, 1, 1), date(2100, 1, 1), UTC)

@@ -29,7 +29,7 @@ from benchmarks.flow import LABEL_BYTES, Case, _accept, _order_id, _place, _stop
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.messaging.wakeups import QUEUES
 from tests.kit.faults.rabbitmq import pid_of

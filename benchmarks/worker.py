@@ -12,7 +12,7 @@ import time
 
 from orderwright import CustomStep, StepOrder, StepResult
 from orderwright.application.diagnostics import logs
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 

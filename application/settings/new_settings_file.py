@@ -8,7 +8,8 @@ from pathlib import Path
 from textwrap import wrap
 from typing import Any
 
-from orderwright.application.settings.startup_settings import Settings, is_secret, load
+from orderwright.application.settings.loader import is_secret, load
+from orderwright.application.settings.startup_settings import Settings
 
 _HEADER = "# Orderwright's settings; see docs/reference/settings.md. Restart Orderwright after a change."
 

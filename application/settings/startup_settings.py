@@ -1,28 +1,14 @@
-"""Define the startup settings and load them. This is the only module that reads settings from environment variables.
+"""The startup settings, grouped by subject, with their defaults and limits. `loader.py` reads their values."""
 
-The sources, from highest to lowest precedence, are command-line flags, environment variables, `orderwright.toml` and
-defaults. An unknown setting name causes an error, and the error message suggests the closest valid name.
-
-To read a secret from a file, put the file's path in the environment variable `ORDERWRIGHT_<NAME>_FILE`. Alternatively,
-set `<name>_file` in `orderwright.toml`.
-"""
-
-import json
-import os
 import re
-import tomllib
-from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, tzinfo
-from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated, Any, Literal, get_args
+from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, ValidationError
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr
 
-from orderwright.application.files.secret_files import FileText
-from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.settings.durations import IN_DAYS, IN_SECONDS
 from orderwright.application.settings.shipping_settings import (
     FACTORY,
@@ -37,18 +23,14 @@ from orderwright.application.settings.shipping_settings import (
     WarehouseSettings,
     token_setting,
 )
-from orderwright.application.settings.shop_settings import SHOP_SECRETS, ShopName, ShopSettings, validate_prefixes
-from orderwright.domain.countries import COUNTRIES
+from orderwright.application.settings.shop_settings import ShopName, ShopSettings, validate_prefixes
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
-PREFIX = "ORDERWRIGHT_"
-FILE = "orderwright.toml"
 DEV_LOCK_FILE = "dev.lock"
 """The file in `data_dir` that `orderwright dev` locks while it runs, and leaves behind."""
-_UNPREFIXED_VARIABLES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
 ALIASES = {
     "letters": "optional_emails",
     "forgotten_file": "erasure_log_file",
@@ -72,37 +54,6 @@ Fraction = Annotated[float, Field(gt=0, le=1)]
 Attempts = Annotated[int, Field(ge=1, le=100)]
 _MAIL = r"smtps?(\+insecure)?://\S+"
 _PAYMENT_URL = r"https?://[\w.:\[\]-]+([/?#]([^\s{}]|\{(order|amount|currency)\})*)?"
-_EXPECTED_FORMATS = {
-    "countries": "a two-letter uppercase country code, such as DE",
-    "risk_countries": "a two-letter uppercase country code, such as DE",
-    "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit; "
-    "separate warehouses with semicolons, as in BERLIN:DE,AT;LEEDS",
-    "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
-    "payment_service": "stripe, none, an http(s):// URL or package.module:factory",
-    "carrier_service": "easypost, manual, an http(s):// URL or package.module:factory",
-    "warehouse_service": "manual, an http(s):// URL or package.module:factory",
-    "service": "manual, an http(s):// URL or package.module:factory",
-    "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
-    "risk_service": "none, rules, an http(s):// URL or package.module:factory",
-    "easypost_label_size": "a size in inches, such as 4x6",
-    "hs_code": "6, 8 or 10 digits, such as 691200",
-    "barcode": '1 to 128 ASCII characters in quotes, such as "4006381333931"',
-    "projections": "module:Class, such as shop.reports:DailyRevenue",
-    "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
-    "custom_steps": "module:name, such as shop.steps:erp_step",
-    "hold_rule": "module:function, such as shop.rules:hold_reason",
-    "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
-    "mail_language": "a language tag, such as en or pt-BR",
-    "customer_url": "an https:// URL without a password or query, such as https://orders.shop.example",
-    "payment_url": "an https:// URL whose path or query may contain {order}, {amount} and {currency}",
-    "customer_color": "a color with six hexadecimal digits, such as #1f4e79",
-    "api_url": "an https:// or http:// URL without a password",
-    "web_user_header": "an HTTP header name, such as X-Remote-User",
-    "url": "an https:// URL without a password or query, such as https://shop.example",
-    "[key]": "a name of letters, digits and underscores; a shop's name is lowercase and starts with a letter",
-    "web_proxy": "an IP address or network, such as 10.0.0.0/8",
-}
-"""Descriptions that replace each field's regular expression in error messages."""
 
 
 def _validate_retry_target(name: str) -> str:
@@ -164,6 +115,8 @@ class Settings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
+    # --- database ---
+
     database_url: SecretStr | None = Field(
         None,
         description="URL of PostgreSQL 14 or newer; if unset, an embedded server runs in data_dir (requires the "
@@ -192,9 +145,9 @@ class Settings(BaseModel):
     )
     replica_lag_s: Seconds = Field(10.0, description="maximum replication lag at which a replica is still used")
     replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach --min-position")
-    projections: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
-        (), description="custom projections, each as module:Class"
-    )
+
+    # --- message broker ---
+
     broker_url: SecretStr = Field(
         SecretStr("pgmq://"),
         description="message broker: pgmq:// (the same database), amqp:// or amqps:// (separate nodes with `;`), "
@@ -208,6 +161,12 @@ class Settings(BaseModel):
         description="file of message signing keys, one ID and secret per line; messages are signed with the "
         "first key and verified with any key",
     )
+    visibility_timeout_s: Annotated[int, Field(ge=1, le=3600), IN_SECONDS] = Field(
+        30, description="time before an unacknowledged message is redelivered (pgmq:// only)"
+    )
+
+    # --- coordination ---
+
     coordination_url: str | None = Field(
         None,
         description="store for leases and live settings: etcd://host:port,host:port or etcds://...; defaults to "
@@ -221,6 +180,9 @@ class Settings(BaseModel):
     etcd_key: Path | None = Field(None, description="private key (PEM) of etcd_cert")
     etcd_user: str | None = Field(None, description="user name for etcd authentication")
     etcd_password: SecretStr | None = Field(None, description="password of etcd_user")
+
+    # --- encryption and erasure ---
+
     master_key: SecretStr | None = Field(
         None,
         description="key that wraps the encryption keys for personal data, at least 32 characters; if unset, an "
@@ -235,6 +197,9 @@ class Settings(BaseModel):
     erasure_log_file: Path | None = Field(
         None, description="log of erased customers; keep it with the master key; defaults to a file in data_dir"
     )
+
+    # --- all external services ---
+
     gateway_url: str | None = Field(
         None, description="default base URL of external services; see `orderwright simulator`"
     )
@@ -243,11 +208,57 @@ class Settings(BaseModel):
         description="services that may be simulated together with a live Stripe key, a production EasyPost key or a "
         "shop outside loopback: payment, carrier, warehouse",
     )
+    service_token: SecretStr | None = Field(
+        None, description="bearer token sent to services that implement the Orderwright HTTP protocol"
+    )
+    gateway_key_window_s: Seconds = Field(
+        86_400.0,
+        description="how long external services retain idempotency keys; requests are not resent after 90% of this"
+        " time",
+    )
+    call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
+    call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(
+        16,
+        description="maximum concurrent calls from one worker to each external service; if unset, the worker adjusts "
+        "the limit automatically, starting at the default; 0 makes one call at a time in the worker's own thread",
+    )
+
+    # --- payments ---
+
     payment_service: Annotated[str, Field(pattern=rf"^(stripe|none|{URL}|{FACTORY})?$")] = Field(
         "",
         description="payment provider: stripe, none (the shop takes every payment), https://... or "
         "package.module:factory; defaults to gateway_url",
     )
+    one_capture: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="set if the gateway allows only one capture per authorization; each parcel is then authorized "
+        "separately",
+    )
+    sync_payments: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="set if a custom payment service can report a payment's state; always on for Stripe",
+    )
+    unpaid_remainder: Literal["ask", "cancel"] = Field(
+        "ask",
+        description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "
+        "customer for another method) or cancel",
+    )
+    payment_poll_interval_s: Annotated[float, Field(ge=1, le=900), IN_SECONDS] = Field(
+        60.0,
+        description="how often workers poll the payment provider's events; at least 600 after an hour without an event",
+    )
+    payment_url: Annotated[str, Field(pattern=rf"^({_PAYMENT_URL})?$")] = Field(
+        "",
+        description="the shop's page on which a customer pays after a declined payment, such as "
+        "https://shop.example/pay/{order}; it may also contain {amount} and {currency}",
+    )
+    payment_update_timeout_s: Seconds = Field(
+        3 * 86_400.0, description="how long a customer has to update a declined payment method"
+    )
+
+    # --- Stripe ---
+
     stripe_secret_key: SecretStr | None = Field(None, description="Stripe API key (sk_... or rk_...)")
     stripe_webhook_secret: SecretStr | None = Field(
         None,
@@ -258,10 +269,89 @@ class Settings(BaseModel):
         description="request multicapture for saved cards; turn it off if Stripe's standard pricing applies",
     )
     stripe_url: str = Field("https://api.stripe.com", description="base URL of the Stripe API")
+
+    # --- fraud check ---
+
+    risk_service: Annotated[str, Field(pattern=rf"^(none|rules|{URL}|{FACTORY})?$")] = Field(
+        "",
+        description="fraud check: none, rules (the risk_* settings), https://... or package.module:factory; "
+        "defaults to gateway_url",
+    )
+    risk_above: Annotated[int, Field(ge=0)] | None = Field(
+        None, description="with risk_service=rules, hold orders above this total (in minor units) for review"
+    )
+    risk_countries: tuple[Country, ...] = Field(
+        (), description="with risk_service=rules, hold orders to these countries for review"
+    )
+    risk_other_country: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="with risk_service=rules, hold orders whose billing and shipping countries differ",
+    )
+
+    # --- warehouses and stock ---
+
+    warehouses: Annotated[tuple[WarehouseSettings, ...], AfterValidator(_validate_warehouse_ids)] = Field(
+        (WarehouseSettings(id="MAIN"),),
+        min_length=1,
+        description="warehouses to ship from, in order of preference, each with id and optionally countries, service, "
+        "service_token, buys_labels, track_stock and skus",
+    )
+    warehouse_service: WarehouseService = Field(
+        "",
+        description="warehouse integration: manual (`orderwright parcels`), https://... or package.module:factory;"
+        " if unset, parcels are handed directly to the carrier; a warehouse can name its own `service`",
+    )
+    pick_within_s: Seconds = Field(2 * 86_400.0, description="how long a warehouse may take to ship a parcel")
+    backorder_wait_s: Seconds = Field(30 * 86_400.0, description="how long a backorder waits for stock")
+    backorder_recheck_s: Seconds = Field(
+        3_600.0, description="interval at which allocation is retried for backorders even if no stock arrives"
+    )
+    consolidation_window_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
+        0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
+    )
+    reserve_paid_preorders: bool = Field(
+        default=False,
+        description="reserve the stock of a paid preorder from its order date instead of its release date",
+    )
+
+    # --- labels and tracking ---
+
     carrier_service: Annotated[str, Field(pattern=rf"^(easypost|manual|{URL}|{FACTORY})?$")] = Field(
         "",
         description="label provider: easypost, manual, https://... or package.module:factory; defaults to gateway_url",
     )
+    ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
+    products: dict[str, ProductSettings] = Field(
+        {},
+        description="by SKU: a name that overrides the latest one from orders, weight_g, hs_code and origin_country "
+        "for labels, and barcode for packing; the SKU * gives the defaults for labels",
+    )
+    packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
+    parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
+        None, description="default length, width and height of a parcel"
+    )
+    label_retention_days: Annotated[int, Field(ge=1, le=3650), IN_DAYS] = Field(
+        90, description="how long label files are kept"
+    )
+    tracking_url: str = Field(
+        "",
+        description="tracking URL template for all parcels, e.g. https://carrier.example/?id={tracking}; defaults "
+        "to the carrier's page",
+    )
+    tracking_urls: dict[str, str] = Field(
+        {},
+        description="tracking URL templates by carrier, separated by spaces, e.g. acme=https://acme.example/{tracking}",
+    )
+    assume_delivered_after_s: Seconds = Field(
+        14 * 86_400.0,
+        description="time after which a parcel sent with an untracked carrier is assumed delivered",
+    )
+    parcel_overdue_after_s: Seconds = Field(
+        14 * 86_400.0, description="how long a parcel may be in transit before `doctor` reports it"
+    )
+
+    # --- EasyPost ---
+
     easypost_api_key: SecretStr | None = Field(None, description="EasyPost API key (EZTK... or EZAK...)")
     easypost_webhook_secret: SecretStr | None = Field(None, description="EasyPost webhook signing secret")
     easypost_url: str = Field("https://api.easypost.com", description="base URL of the EasyPost API")
@@ -290,19 +380,18 @@ class Settings(BaseModel):
         description="interval between EasyPost tracking requests for a parcel; the interval is 12 times as long "
         "after the carrier's first scan",
     )
-    ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
-    products: dict[str, ProductSettings] = Field(
-        {},
-        description="by SKU: a name that overrides the latest one from orders, weight_g, hs_code and origin_country "
-        "for labels, and barcode for packing; the SKU * gives the defaults for labels",
+
+    # --- returns ---
+
+    return_window_days: Annotated[int, Field(ge=0, le=36_500), IN_DAYS] = Field(
+        30, description="days after delivery in which goods can be returned"
     )
-    packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
-    parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
-        None, description="default length, width and height of a parcel"
+    refund_shipping_on_full_return: bool = Field(
+        default=False, description="in the dashboard, preselect the refund of shipping when all goods are returned"
     )
-    label_retention_days: Annotated[int, Field(ge=1, le=3650), IN_DAYS] = Field(
-        90, description="how long label files are kept"
-    )
+
+    # --- email ---
+
     mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{URL}|{FACTORY})?$")] = Field(
         "",
         description="email provider: smtps://user@host, none, https://... or package.module:factory; defaults to "
@@ -315,10 +404,13 @@ class Settings(BaseModel):
     mail_language: Annotated[str, Field(pattern=r"^[a-z]{2,3}([_-][A-Za-z0-9]+)*$")] = Field(
         "en", description="language of customer emails if the order specifies none"
     )
+    mail_templates: Path | None = Field(None, description="directory of custom email templates")
     optional_emails: tuple[OptionalEmail, ...] = Field(
         (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
-    mail_templates: Path | None = Field(None, description="directory of custom email templates")
+
+    # --- the customer's page ---
+
     customer_url: Annotated[str, Field(pattern=r"^(https?://[\w.:\[\]-]+(/[\w.~/-]*)?)?$")] = Field(
         "", description="public URL of `orderwright web --serve customer`; if set, emails link to the order's page"
     )
@@ -347,46 +439,58 @@ class Settings(BaseModel):
     customer_rate_limit: int = Field(
         120, ge=1, description="requests per minute to the customer's page, for each client address and web process"
     )
-    alert_mail: str = Field("", description="recipient of the alert emails from `orderwright alerts`")
-    alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
-        7, description="hour (UTC) at which the daily summary is sent to alert_mail"
+
+    # --- the shop and its platforms ---
+
+    time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
+        "UTC", description="the shop's time zone, e.g. Europe/Berlin; applies to dates and times without a UTC offset"
     )
-    tracking_url: str = Field(
-        "",
-        description="tracking URL template for all parcels, e.g. https://carrier.example/?id={tracking}; defaults "
-        "to the carrier's page",
+    shops: Annotated[dict[ShopName, ShopSettings], AfterValidator(validate_prefixes)] = Field(
+        {}, description="connected WooCommerce and Shopify shops by name, each with platform, url and credentials"
     )
-    tracking_urls: dict[str, str] = Field(
-        {},
-        description="tracking URL templates by carrier, separated by spaces, e.g. acme=https://acme.example/{tracking}",
+
+    # --- the shop's own code ---
+
+    hold_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
+        "", description="function that can put an order on hold, as module:function"
     )
-    risk_service: Annotated[str, Field(pattern=rf"^(none|rules|{URL}|{FACTORY})?$")] = Field(
-        "",
-        description="fraud check: none, rules (the risk_* settings), https://... or package.module:factory; "
-        "defaults to gateway_url",
+    warehouse_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
+        "", description="function that ranks the warehouses for an order, as module:function"
     )
-    risk_above: Annotated[int, Field(ge=0)] | None = Field(
-        None, description="with risk_service=rules, hold orders above this total (in minor units) for review"
+    custom_steps: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
+        (), description="your own steps, each a CustomStep as module:name"
     )
-    risk_countries: tuple[Country, ...] = Field(
-        (), description="with risk_service=rules, hold orders to these countries for review"
+    projections: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
+        (), description="custom projections, each as module:Class"
     )
-    risk_other_country: bool = Field(
-        False,  # noqa: FBT003 - the default value
-        description="with risk_service=rules, hold orders whose billing and shipping countries differ",
-    )
-    service_token: SecretStr | None = Field(
-        None, description="bearer token sent to services that implement the Orderwright HTTP protocol"
-    )
+
+    # --- outgoing webhooks ---
+
     webhook_allowed_networks: str = Field(
         "", description="private addresses or networks that outgoing webhooks may be sent to, separated by spaces"
     )
     webhook_attempts: int = Field(155, ge=1, description="failed attempts before an outgoing webhook is dead-lettered")
-    warehouse_service: WarehouseService = Field(
-        "",
-        description="warehouse integration: manual (`orderwright parcels`), https://... or package.module:factory;"
-        " if unset, parcels are handed directly to the carrier; a warehouse can name its own `service`",
+
+    # --- dashboard and HTTP API ---
+
+    api_url: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
+        "", description="URL of the HTTP API; if set, Client.connect() uses it instead of the database"
     )
+    api_token: SecretStr | None = Field(None, description="token that Client.connect() sends to the HTTP API")
+    api_rate_limit: int = Field(200, ge=1, description="API requests per second, for each token and web process")
+    show_personal_data: bool = Field(
+        default=False,
+        description="show names, addresses and notes in the dashboard without a click, to the roles that may see them",
+    )
+    web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
+        "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
+    )
+    web_proxy: Annotated[str, Field(pattern=r"^[0-9a-fA-F.:/]+$")] = Field(
+        "127.0.0.1", description="proxy address or network that is trusted to set web_user_header and X-Forwarded-For"
+    )
+
+    # --- processes ---
+
     data_dir: Path = Field(
         Path(".orderwright"), description="directory for the embedded database and other local state"
     )
@@ -394,29 +498,6 @@ class Settings(BaseModel):
         None,
         description="per-process directory for the heartbeat that `orderwright health` reads; if unset, no "
         "heartbeat is written",
-    )
-    visibility_timeout_s: Annotated[int, Field(ge=1, le=3600), IN_SECONDS] = Field(
-        30, description="time before an unacknowledged message is redelivered (pgmq:// only)"
-    )
-    log_format: Literal["auto", "pretty", "json"] = Field(
-        "auto", description="log format; auto selects pretty on a terminal and json otherwise"
-    )
-    log_level: Literal["debug", "info", "warning", "error"] = "info"
-    # Not `metrics_port`: Kubernetes sets ORDERWRIGHT_METRICS_PORT if a Service is named orderwright-metrics.
-    metrics_address: Annotated[str, BeforeValidator(_validate_metrics_address)] = Field(
-        "",
-        description="where each process serves Prometheus metrics, e.g. 127.0.0.1:9461-9480; it uses the first free "
-        "port of a range",
-    )
-    otlp_endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
-        "", description="base URL of the OTLP/HTTP collector that receives traces (requires the `otel` extra)"
-    )
-
-    call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
-    call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(
-        16,
-        description="maximum concurrent calls from one worker to each external service; if unset, the worker adjusts "
-        "the limit automatically, starting at the default; 0 makes one call at a time in the worker's own thread",
     )
     batch: Count = Field(200, description="maximum number of orders that a worker saves in one database write")
     in_flight: Count = Field(1000, description="maximum number of jobs that a worker has in progress at once")
@@ -428,6 +509,8 @@ class Settings(BaseModel):
     )
     grace_s: Seconds = Field(25.0, description="graceful shutdown timeout")
     stuck_s: LivenessSeconds = Field(120.0, description="a worker exits after making no progress for this long")
+
+    # --- retries ---
 
     attempts: Attempts = Field(8, description="maximum attempts before a job becomes a dead letter")
     backoff_s: Seconds = Field(0.5, description="base retry delay; doubles with each attempt, with full jitter")
@@ -442,6 +525,8 @@ class Settings(BaseModel):
         description="retry budget: fraction of calls to a service that may be retries; further retries are delayed"
         " without using up attempts",
     )
+
+    # --- circuit breakers ---
 
     breaker_failure_rate: Fraction = Field(0.5, description="failure rate that opens the circuit breaker")
     breaker_minimum_calls: Count = Field(
@@ -468,98 +553,27 @@ class Settings(BaseModel):
         2.0, description="minimum number of waiting jobs to start per second after a service outage"
     )
 
-    gateway_key_window_s: Seconds = Field(
-        86_400.0,
-        description="how long external services retain idempotency keys; requests are not resent after 90% of this"
-        " time",
+    # --- logs, metrics, traces and alerts ---
+
+    log_format: Literal["auto", "pretty", "json"] = Field(
+        "auto", description="log format; auto selects pretty on a terminal and json otherwise"
     )
-    one_capture: bool = Field(
-        False,  # noqa: FBT003 - the default value
-        description="set if the gateway allows only one capture per authorization; each parcel is then authorized "
-        "separately",
-    )
-    sync_payments: bool = Field(
-        False,  # noqa: FBT003 - the default value
-        description="set if a custom payment service can report a payment's state; always on for Stripe",
-    )
-    unpaid_remainder: Literal["ask", "cancel"] = Field(
-        "ask",
-        description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "
-        "customer for another method) or cancel",
-    )
-    payment_poll_interval_s: Annotated[float, Field(ge=1, le=900), IN_SECONDS] = Field(
-        60.0,
-        description="how often workers poll the payment provider's events; at least 600 after an hour without an event",
-    )
-    payment_url: Annotated[str, Field(pattern=rf"^({_PAYMENT_URL})?$")] = Field(
+    log_level: Literal["debug", "info", "warning", "error"] = "info"
+    # Not `metrics_port`: Kubernetes sets ORDERWRIGHT_METRICS_PORT if a Service is named orderwright-metrics.
+    metrics_address: Annotated[str, BeforeValidator(_validate_metrics_address)] = Field(
         "",
-        description="the shop's page on which a customer pays after a declined payment, such as "
-        "https://shop.example/pay/{order}; it may also contain {amount} and {currency}",
+        description="where each process serves Prometheus metrics, e.g. 127.0.0.1:9461-9480; it uses the first free "
+        "port of a range",
     )
-    payment_update_timeout_s: Seconds = Field(
-        3 * 86_400.0, description="how long a customer has to update a declined payment method"
+    otlp_endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
+        "", description="base URL of the OTLP/HTTP collector that receives traces (requires the `otel` extra)"
     )
-    backorder_wait_s: Seconds = Field(30 * 86_400.0, description="how long a backorder waits for stock")
-    consolidation_window_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
-        0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
+    alert_mail: str = Field("", description="recipient of the alert emails from `orderwright alerts`")
+    alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
+        7, description="hour (UTC) at which the daily summary is sent to alert_mail"
     )
-    reserve_paid_preorders: bool = Field(
-        default=False,
-        description="reserve the stock of a paid preorder from its order date instead of its release date",
-    )
-    refund_shipping_on_full_return: bool = Field(
-        default=False, description="in the dashboard, preselect the refund of shipping when all goods are returned"
-    )
-    return_window_days: Annotated[int, Field(ge=0, le=36_500), IN_DAYS] = Field(
-        30, description="days after delivery in which goods can be returned"
-    )
-    assume_delivered_after_s: Seconds = Field(
-        14 * 86_400.0,
-        description="time after which a parcel sent with an untracked carrier is assumed delivered",
-    )
-    pick_within_s: Seconds = Field(2 * 86_400.0, description="how long a warehouse may take to ship a parcel")
-    parcel_overdue_after_s: Seconds = Field(
-        14 * 86_400.0, description="how long a parcel may be in transit before `doctor` reports it"
-    )
-    backorder_recheck_s: Seconds = Field(
-        3_600.0, description="interval at which allocation is retried for backorders even if no stock arrives"
-    )
-    api_url: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
-        "", description="URL of the HTTP API; if set, Client.connect() uses it instead of the database"
-    )
-    api_token: SecretStr | None = Field(None, description="token that Client.connect() sends to the HTTP API")
-    api_rate_limit: int = Field(200, ge=1, description="API requests per second, for each token and web process")
-    show_personal_data: bool = Field(
-        default=False,
-        description="show names, addresses and notes in the dashboard without a click, to the roles that may see them",
-    )
-    web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
-        "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
-    )
-    web_proxy: Annotated[str, Field(pattern=r"^[0-9a-fA-F.:/]+$")] = Field(
-        "127.0.0.1", description="proxy address or network that is trusted to set web_user_header and X-Forwarded-For"
-    )
-    warehouses: Annotated[tuple[WarehouseSettings, ...], AfterValidator(_validate_warehouse_ids)] = Field(
-        (WarehouseSettings(id="MAIN"),),
-        min_length=1,
-        description="warehouses to ship from, in order of preference, each with id and optionally countries, service, "
-        "service_token, buys_labels, track_stock and skus",
-    )
-    shops: Annotated[dict[ShopName, ShopSettings], AfterValidator(validate_prefixes)] = Field(
-        {}, description="connected WooCommerce and Shopify shops by name, each with platform, url and credentials"
-    )
-    hold_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
-        "", description="function that can put an order on hold, as module:function"
-    )
-    warehouse_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
-        "", description="function that ranks the warehouses for an order, as module:function"
-    )
-    custom_steps: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
-        (), description="your own steps, each a CustomStep as module:name"
-    )
-    time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
-        "UTC", description="the shop's time zone, e.g. Europe/Berlin; applies to dates and times without a UTC offset"
-    )
+
+    # --- derived values ---
 
     @property
     def zone(self) -> tzinfo:
@@ -579,256 +593,3 @@ class Settings(BaseModel):
                 return self.model_copy(update={"warehouses": (warehouse,), **(own if warehouse.service else {})})
         known = ", ".join(warehouse.id for warehouse in self.warehouses)
         raise Misconfigured(f"{warehouse_id[:40]!a} is not in the `warehouses` setting; use one of {known}")
-
-
-TYPO_SIMILARITY = 0.85
-_NESTED_SECRET = rf"(warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
-_LISTS = (
-    "allow_simulated",
-    "easypost_standard_rates",
-    "easypost_express_rates",
-    "projections",
-    "custom_steps",
-    "risk_countries",
-    "optional_emails",
-)
-
-
-def load(
-    flags: Mapping[str, Any] | None = None,
-    *,
-    environment: Mapping[str, str] | None = None,
-    file: Path | None = None,
-    warn: Callable[[str], object] = lambda _message: None,
-) -> tuple[Settings, dict[str, str]]:
-    """Return the settings and the origin of each value. Raise `Misconfigured` listing every invalid field.
-
-    `warn` receives likely mistakes that earlier releases accepted, so that an upgrade does not stop an installation.
-    """
-    environment = os.environ if environment is None else environment
-    values: dict[str, Any] = {}
-    origins = dict.fromkeys(Settings.model_fields, "default")
-    named = named_file(file, environment)
-    path = named or Path(FILE)
-    for origin, layer in (
-        (str(path), _from_file(path, must_exist=bool(named))),
-        ("environment", _from_environment(environment)),
-        ("flag", {name: value for name, value in (flags or {}).items() if value is not None}),
-    ):
-        _resolve_aliases(layer, origin)
-        secrets = _from_secret_files(layer, origin, _secret_files())
-        _reject_unknown(layer, origin)
-        _parse_collections(layer, origin)
-        values |= layer | secrets
-        origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
-    _add_nested_secrets(values, environment)
-    try:
-        settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
-    except ValidationError as error:
-        problems = "; ".join(
-            _format_error(detail, origins) for detail in error.errors(include_input=False, include_url=False)
-        )
-        raise Misconfigured(f"settings: {problems}") from None
-    for name, problem in _likely_mistakes(settings, values):
-        warn(f"{name} ({origins[name]}): {problem}")
-    return settings, origins
-
-
-def named_file(file: Path | None, environment: Mapping[str, str] = os.environ) -> Path | None:
-    """Return the settings file that `--config` or else the environment names, if any."""
-    named = file or environment.get(f"{PREFIX}CONFIG")
-    return Path(named) if named else None
-
-
-def _parse_collections(layer: dict[str, Any], origin: str) -> None:
-    """Replace the text form of lists and mappings in place."""
-    if isinstance(warehouses := layer.get("warehouses"), str) and not warehouses.lstrip().startswith("["):
-        layer["warehouses"] = _parse_warehouses(origin, warehouses)
-    for name in _LISTS:
-        if isinstance(items := layer.get(name), str):
-            layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
-    _parse_json_values(layer, origin)
-    if isinstance(rules := layer.get("retries"), str):
-        layer["retries"] = _parse_retries(rules)
-    if isinstance(urls := layer.get("tracking_urls"), str):
-        layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
-
-
-def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
-    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops"):
-        if isinstance(text := layer.get(name), str):
-            try:
-                layer[name] = json.loads(text)
-            except (ValueError, RecursionError):
-                raise Misconfigured(
-                    f"{name} ({origin}): the value is not valid JSON. Correct the JSON, or define this setting in "
-                    f"{FILE} as a TOML table or array"
-                ) from None
-
-
-def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    preferred = [country for warehouse in settings.warehouses for country in warehouse.countries]
-    for name, countries in (("risk_countries", settings.risk_countries), ("warehouses", preferred)):
-        for code in sorted(set(countries) - COUNTRIES):
-            advice = {"UK": "write GB", "EL": "write GR", "EU": "list the countries"}.get(code, "correct or remove it")
-            yield name, f"{code} is not an ISO 3166 country code, so it matches no order; {advice}"
-    for unknown in sorted(settings.ship_from.keys() - {warehouse.id for warehouse in settings.warehouses}):
-        yield "ship_from", f"{unknown} is not in `warehouses`, so its address is not used"
-    if (limit := settings.risk_above) and "." in str(raw["risk_above"]):
-        yield "risk_above", f"read as {limit} minor units (cents); write {limit * 100} for EUR or USD {limit}.00"
-    for name in ("risk_above", "risk_countries", "risk_other_country"):
-        if getattr(settings, name) and settings.risk_service != "rules":
-            yield name, 'has no effect; set risk_service = "rules"'
-
-
-def with_aliases(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Repeat renamed settings under their old names, for programs that read machine-readable output."""
-    return {**values, **{alias: values[name] for alias, name in ALIASES.items() if name in values}}
-
-
-def _resolve_aliases(layer: dict[str, Any], origin: str) -> None:
-    """Replace old names in place. One source may set both names only if their values are equal."""
-    for alias, name in ALIASES.items():
-        if alias in layer:
-            value = layer.pop(alias)
-            if layer.setdefault(name, value) != value:
-                raise Misconfigured(f"{origin}: {name} and its alias {alias} have different values; remove {alias}")
-
-
-def _accepted_names() -> set[str]:
-    return {*Settings.model_fields, *_secret_files(), *ALIASES}
-
-
-def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
-    try:
-        return tomllib.loads(read_text(path))
-    except FileNotFoundError:
-        if must_exist:
-            raise Misconfigured(f"settings file {path}: there is no such file") from None
-        return {}
-    # A number with thousands of digits raises a plain `ValueError`, not a `TOMLDecodeError`.
-    except (OSError, UnreadableTextError, ValueError) as error:
-        raise Misconfigured(f"settings file {path}: {error}") from None
-
-
-def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
-    layer: dict[str, Any] = {
-        field: environment[name] for name, field in _UNPREFIXED_VARIABLES.items() if environment.get(name)
-    }
-    for name, text in environment.items():
-        field = name.removeprefix(PREFIX).lower()
-        if name.startswith(PREFIX) and field in _accepted_names():
-            if "\n" in text or "\0" in text:
-                raise Misconfigured(f"environment variable {name}: must not contain a line break or NUL character")
-            layer[field] = text
-    return layer
-
-
-def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Map environment variables that look like misspelled settings to the closest valid name.
-
-    Other unknown variables are ignored, because Kubernetes sets some with the same prefix for each service.
-    """
-    fields = _accepted_names()
-    names = [name.removeprefix(PREFIX).lower() for name in environment or os.environ if name.startswith(PREFIX)]
-    suggestions = {
-        field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY)
-        for field in names
-        if field not in fields and not re.fullmatch(_NESTED_SECRET, field)
-    }
-    return {
-        f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
-    }
-
-
-def is_secret(name: str) -> bool:
-    """Return whether a setting is masked in output and can be read from the file that `<name>_file` names."""
-    return name in _secret_files().values()
-
-
-def _secret_files() -> dict[str, str]:
-    """Map `<name>_file` to `<name>` for each `SecretStr` setting."""
-    fields = Settings.model_fields.items()
-    secret = [name for name, field in fields if SecretStr in {field.annotation, *get_args(field.annotation)}]
-    return {f"{name}_file": name for name in secret if f"{name}_file" not in Settings.model_fields}
-
-
-def _from_secret_files(layer: dict[str, Any], origin: str, files: Mapping[str, str]) -> dict[str, FileText]:
-    """Remove the secrets' `<name>_file` entries from `layer` and return the file contents by setting name."""
-    secrets = {}
-    for name, field in files.items():
-        if path := layer.pop(name, None):
-            if field in layer:
-                raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
-            secrets[field] = FileText.read(Path(str(path)))
-    return secrets
-
-
-def _add_nested_secrets(values: dict[str, Any], environment: Mapping[str, str]) -> None:
-    """Give each warehouse and shop its secrets from environment variables or files, as for top-level secrets."""
-    if isinstance(entries := values.get("warehouses"), list | tuple):
-        values["warehouses"] = entries = [dict(entry) if isinstance(entry, dict) else entry for entry in entries]
-        for entry in (entry for entry in entries if isinstance(entry, dict)):
-            name = str(entry.get("id"))
-            _add_secret(entry, "service_token", token_setting(name), f"warehouse {name}", environment)
-    if isinstance(shops := values.get("shops"), dict):
-        values["shops"] = shops = {name: dict(shop) if isinstance(shop, dict) else shop for name, shop in shops.items()}
-        for name, shop in shops.items():
-            for field in SHOP_SECRETS if isinstance(shop, dict) else ():
-                _add_secret(shop, field, f"shop_{name}_{field}", f"shop {name}", environment)
-
-
-def _add_secret(entry: dict[str, Any], field: str, setting: str, origin: str, environment: Mapping[str, str]) -> None:
-    names = {field: PREFIX + setting.upper(), f"{field}_file": f"{PREFIX}{setting.upper()}_FILE"}
-    from_file = {key: entry.pop(key) for key in names if key in entry}
-    layer = {key: environment[name] for key, name in names.items() if environment.get(name)} or from_file
-    secrets = _from_secret_files(layer, origin, {f"{field}_file": field})
-    entry |= {key: _wrap_secret(secret) for key, secret in (layer | secrets).items()}
-
-
-def _wrap_secret(value: object) -> object:
-    """Wrap a secret read from a file, so that validation preserves the `FileText` and its path."""
-    return SecretStr(value) if isinstance(value, FileText) else value
-
-
-def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
-    """Parse warehouse IDs and their preferred countries from text such as `BERLIN:DE,AT;LEEDS:GB`."""
-    warehouses = []
-    for part in filter(None, text.split(";")):
-        warehouse_id, _, countries = part.partition(":")
-        warehouses.append(
-            {"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.replace(" ", "").split(",")))}
-        )
-    if not warehouses:
-        raise Misconfigured(
-            f"warehouses ({origin}): at least one warehouse is required; give each warehouse's ID and the "
-            "countries that it ships to, such as `EU:DE,FR;AMERICA:US,CA`"
-        )
-    return warehouses
-
-
-def _parse_retries(text: str) -> dict[str, dict[str, str]]:
-    """Parse retry rules from text such as `payment:attempts=20,backoff_cap_s=300;mail:attempts=5`."""
-    rules = {}
-    for part in filter(None, text.split(";")):
-        name, _, values = part.partition(":")
-        pairs = (pair.partition("=") for pair in filter(None, values.split(",")))
-        rules[name.strip()] = {field.strip(): value.strip() for field, _, value in pairs}
-    return rules
-
-
-def _reject_unknown(layer: Mapping[str, Any], origin: str) -> None:
-    for name in layer:
-        if name not in Settings.model_fields:
-            suggestions = get_close_matches(name, Settings.model_fields, n=1)
-            hint = f"; did you mean {suggestions[0]}?" if suggestions else ""
-            raise Misconfigured(f"{origin}: unknown setting {name!r}{hint}")
-
-
-def _format_error(error: Mapping[str, Any], origins: Mapping[str, str]) -> str:
-    name = ".".join(str(part) for part in error["loc"])
-    origin = origins.get(str(error["loc"][0]), "?") if error["loc"] else "?"
-    if error["type"] == "string_pattern_mismatch":
-        field = next(part for part in reversed(error["loc"]) if isinstance(part, str))
-        return f"{name} ({origin}): must be {_EXPECTED_FORMATS.get(field, 'in the documented format')}"
-    return f"{name} ({origin}): {error['msg']}"

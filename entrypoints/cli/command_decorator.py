@@ -101,7 +101,7 @@ class Cli:
     @cached_property
     def loaded(self) -> "tuple[Settings, dict[str, str]]":
         """The settings and the origin of each."""
-        from orderwright.application.settings.startup_settings import load
+        from orderwright.application.settings.loader import load
 
         return load(self.flags, file=self.config, warn=lambda message: self.echo(f"orderwright: warning: {message}"))
 
@@ -133,7 +133,7 @@ class Cli:
         On a terminal, commands that print data default to the warning level.
         """
         from orderwright.application.diagnostics import logs
-        from orderwright.application.settings.startup_settings import misspelled_variables
+        from orderwright.application.settings.loader import misspelled_variables
 
         for name, suggestion in misspelled_variables().items():
             self.echo(f"orderwright: unknown environment variable {name}; did you mean {suggestion}?")

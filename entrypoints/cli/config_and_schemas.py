@@ -18,7 +18,7 @@ def show(
     origin: Annotated[bool, typer.Option("--origin", help="show where each setting's value comes from")] = False,
 ) -> None:
     """Show every setting; secrets are masked."""
-    from orderwright.application.settings.startup_settings import with_aliases
+    from orderwright.application.settings.loader import with_aliases
 
     settings, origins = cli.loaded
     values = settings.model_dump(mode="json")

@@ -7,7 +7,8 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.application.settings.loader import load
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ import orjson
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.application.intake.submit_report import SubmitReport
 from orderwright.application.projections.order_stages import FINAL_STAGES
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.domain.id_encoding import encode_id

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from orderwright.application.settings.startup_settings import PREFIX, load
+from orderwright.application.settings.loader import PREFIX, load
 from orderwright.entrypoints.bootstrap import Runtime, testing
 from orderwright.entrypoints.testing.pipeline import Pipeline
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.mail.provider import SMTP

@@ -9,7 +9,7 @@ from msgspec import structs
 
 from orderwright import commands as c
 from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_cause

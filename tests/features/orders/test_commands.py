@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from orderwright import CommandRefused, OrderDesk
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Money

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.stock import get_stock
-from orderwright.application.settings.startup_settings import load, misspelled_variables
+from orderwright.application.settings.loader import load, misspelled_variables
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.external_services import Webhooks

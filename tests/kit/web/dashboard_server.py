@@ -9,7 +9,7 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.stock.commands import ReceiveStock
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.program import Program, order_line

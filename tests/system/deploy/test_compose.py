@@ -13,7 +13,8 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.application.settings.loader import load
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.startup_settings import PREFIX, load
+from orderwright.application.settings.loader import PREFIX, load
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page
 

@@ -34,7 +34,7 @@ from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.intake import reply_codec
 from orderwright.application.outgoing_webhooks import message_builder
 from orderwright.application.ports.messaging import INTAKE_QUEUE, REPLY_QUEUE_PREFIX
-from orderwright.application.settings import runtime_settings, startup_settings
+from orderwright.application.settings import loader, runtime_settings, startup_settings
 from orderwright.application.shipping import shipment_csv
 from orderwright.commands import Command
 from orderwright.entrypoints.bootstrap import service_protocol
@@ -191,7 +191,7 @@ def _command(path: str, command: Any) -> Entries:
 
 def _settings() -> Entries:
     fields = startup_settings.Settings.model_fields
-    secret_files = startup_settings._secret_files()
+    secret_files = loader._secret_files()
     names = [name + "=" * (not field.is_required()) for name, field in fields.items()]
     yield "settings()", ["*", *sorted([*names, *(f"{name}=" for name in (*secret_files, *startup_settings.ALIASES))])]
     yield "settings live", sorted([*runtime_settings.OVERRIDABLE, *runtime_settings._LiveOnlySettings.model_fields])

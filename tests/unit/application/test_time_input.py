@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright.application.intake.accept import AlreadyKnown, Intake
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.submission import content_hash
 from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused, Misconfigured

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import stripe
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.webhook_signatures import TOLERANCE_S, InvalidSignature, verify_signature
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.servers.stripe import signed

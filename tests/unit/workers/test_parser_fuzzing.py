@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from orderwright.application.bundles.csv_file import read_bundles
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock import read_count
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, read_cancellations

@@ -17,7 +17,7 @@ from typer.testing import CliRunner
 from orderwright import CustomStep, StepResult
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.orders.commands import CancelOrder
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.stock.commands import ReceiveStock
 from orderwright.entrypoints.bootstrap import Runtime, process_config, processes
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.engine.job_queue_repair import audit
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one

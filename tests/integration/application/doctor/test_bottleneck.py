@@ -9,8 +9,8 @@ from orderwright.application.breakers.model import State
 from orderwright.application.doctor.pipeline_overview import find_bottleneck
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.settings_store import Revision
+from orderwright.application.settings.loader import load
 from orderwright.application.settings.runtime_settings import effective
-from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.core.jobs import Step, StepQueueStats
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks

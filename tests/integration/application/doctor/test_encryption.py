@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.kit.postgres.projections import execute

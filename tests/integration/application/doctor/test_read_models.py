@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain import id_encoding
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.workers.step_worker.lease import WorkerLease

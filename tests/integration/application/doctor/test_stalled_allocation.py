@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from orderwright.application.doctor import integrity, job_queue
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime

@@ -6,7 +6,7 @@ from orderwright.application.orders import order_list
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import order_stream

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 from orderwright.application.intake.accept import Intake
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import INTAKE_QUEUE
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.submission import parse_order
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app

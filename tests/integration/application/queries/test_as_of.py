@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.stock.stock_history import stock_as_of
 from orderwright.domain import stock
 from orderwright.domain.errors import CommandRefused, StoreUnavailable

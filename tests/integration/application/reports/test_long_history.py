@@ -14,7 +14,7 @@ from orderwright.application.ports.event_feed import EventFilter
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.period_reports import REPORTS, StockMovementRow
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain import stock
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
 from orderwright.entrypoints.bootstrap import Runtime

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from orderwright.application.orders.commands import AddComment
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.application.privacy.customer_keys import CustomerMatch
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
 from orderwright.domain.errors import CommandRefused, StoreUnavailable

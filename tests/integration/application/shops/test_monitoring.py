@@ -6,7 +6,7 @@ import pytest
 from werkzeug.test import Client
 
 from orderwright.application.breakers.model import State
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import BreakerOpen, OrderwrightError
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks

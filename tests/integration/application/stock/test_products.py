@@ -8,7 +8,7 @@ import pytest
 from orderwright import commands
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.application.ports.bundles import RecipeChange
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order import OrderEdited

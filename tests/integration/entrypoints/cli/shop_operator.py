@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime

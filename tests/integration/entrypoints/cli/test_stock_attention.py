@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.intake.accept import Intake
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.core.jobs import Step

@@ -22,7 +22,7 @@ from orderwright import (
     commands,
 )
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.application.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from orderwright.application.ports.health_queries import ServiceHealth
 from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.settings.loader import load
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy, worker_settings
 from orderwright.infrastructure.gateways import providers

@@ -7,7 +7,7 @@ from email.message import EmailMessage
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner

@@ -20,7 +20,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain import fulfillment, outside, payment
 from orderwright.domain.errors import CommandRefused, KeyExpired
 from orderwright.domain.id_encoding import encode_id

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.files.secret_files import FileText, reload_secret
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 
 

@@ -7,8 +7,9 @@ import sys
 
 import pytest
 
+from orderwright.application.settings.loader import load, misspelled_variables
 from orderwright.application.settings.runtime_settings import LiveSettings
-from orderwright.application.settings.startup_settings import ALIASES, load, misspelled_variables
+from orderwright.application.settings.startup_settings import ALIASES
 from orderwright.domain.errors import Misconfigured
 
 RENAMED = [

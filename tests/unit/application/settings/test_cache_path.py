@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 DATABASE = "postgresql://app:old@a:5433,b:5434/shop"

@@ -3,9 +3,10 @@
 import pytest
 
 from orderwright.application.settings.editor import assign
+from orderwright.application.settings.loader import load
 from orderwright.application.settings.runtime_settings import validate_overrides
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from tests.kit.program import Program
 

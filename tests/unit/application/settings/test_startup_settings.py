@@ -4,13 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.startup_settings import (
-    RetrySettings,
-    Settings,
-    WarehouseSettings,
-    load,
-    misspelled_variables,
-)
+from orderwright.application.settings.loader import load, misspelled_variables
+from orderwright.application.settings.startup_settings import RetrySettings, Settings, WarehouseSettings
 from orderwright.domain.errors import Misconfigured
 
 DEFAULTS = Settings.model_validate({})

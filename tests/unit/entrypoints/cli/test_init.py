@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.settings.loader import load
 from orderwright.application.settings.new_settings_file import write_settings
-from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured
 from tests.kit.program import Program
 from tests.kit.servers.easypost import SENDER

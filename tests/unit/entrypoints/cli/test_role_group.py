@@ -4,7 +4,7 @@ from threading import Event
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.role_group import RoleGroup
 

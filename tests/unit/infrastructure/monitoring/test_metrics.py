@@ -6,7 +6,8 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.startup_settings import load, parse_metrics_address
+from orderwright.application.settings.loader import load
+from orderwright.application.settings.startup_settings import parse_metrics_address
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, metrics_server
 from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 from structlog.testing import capture_logs
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
 from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 from tests.kit.servers.otlp import otlp_receiver

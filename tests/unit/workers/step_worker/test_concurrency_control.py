@@ -10,8 +10,8 @@ import pytest
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.settings_store import Revision
+from orderwright.application.settings.loader import load
 from orderwright.application.settings.runtime_settings import effective
-from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import RateLimited
 from orderwright.domain.outside import Refused
 from orderwright.entrypoints import process_tuning

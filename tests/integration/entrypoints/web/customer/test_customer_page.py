@@ -17,7 +17,7 @@ from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.engine.service_messages import separate_message
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import NotifyCustomer, Refused

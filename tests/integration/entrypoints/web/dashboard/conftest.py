@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.fixtures.dashboard import make_dashboard  # noqa: F401
 from tests.kit.web.browser import Browser

@@ -7,7 +7,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import CustomStep, StepResult
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.commands import CancelOrder, CompleteStep, RetryStep
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.bootstrap import Runtime

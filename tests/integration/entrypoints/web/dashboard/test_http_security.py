@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 import pytest
 
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.payment import Disputed
 from orderwright.domain.process.core.events import RecoveryChecked

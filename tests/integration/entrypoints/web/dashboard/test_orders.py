@@ -12,7 +12,7 @@ from orderwright import Client, commands
 from orderwright.application.breakers.model import State
 from orderwright.application.orders.commands import HoldOrder
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.application.submission.to_event import to_placed
 from orderwright.domain import outside

@@ -8,7 +8,7 @@ import pytest
 
 from orderwright import Client, CommandRefused, commands
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.customer.app import CustomerApplication
 from orderwright.entrypoints.web.dashboard.roles import Role

@@ -11,7 +11,7 @@ from pypdf import PdfReader, PdfWriter
 from typer.testing import CliRunner
 
 from orderwright.application.privacy.customer_keys import CustomerMatch
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import CustomerIdentity

@@ -8,7 +8,7 @@ import pytest
 from werkzeug.test import Client
 
 from orderwright.application.doctor.job_queue import _backlog
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import (
     AdjustStock,

@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.doctor.installation import services
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.settings.startup_settings import load
+from orderwright.application.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways import health

@@ -1,0 +1,318 @@
+"""Load the startup settings. This is the only module that reads settings from environment variables.
+
+The sources, from highest to lowest precedence, are command-line flags, environment variables, `orderwright.toml` and
+defaults. An unknown setting name causes an error, and the error message suggests the closest valid name.
+
+To read a secret from a file, put the file's path in the environment variable `ORDERWRIGHT_<NAME>_FILE`. Alternatively,
+set `<name>_file` in `orderwright.toml`.
+"""
+
+import json
+import os
+import re
+import tomllib
+from collections.abc import Callable, Iterator, Mapping
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, get_args
+
+from pydantic import SecretStr, ValidationError
+
+from orderwright.application.files.secret_files import FileText
+from orderwright.application.files.text_files import UnreadableTextError, read_text
+from orderwright.application.settings.shipping_settings import (
+    token_setting,
+)
+from orderwright.application.settings.shop_settings import SHOP_SECRETS
+from orderwright.application.settings.startup_settings import (
+    ALIASES,
+    Settings,
+)
+from orderwright.domain.countries import COUNTRIES
+from orderwright.domain.errors import Misconfigured
+
+PREFIX = "ORDERWRIGHT_"
+FILE = "orderwright.toml"
+TYPO_SIMILARITY = 0.85
+_UNPREFIXED_VARIABLES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
+_NESTED_SECRET = rf"(warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
+_LISTS = (
+    "allow_simulated",
+    "easypost_standard_rates",
+    "easypost_express_rates",
+    "projections",
+    "custom_steps",
+    "risk_countries",
+    "optional_emails",
+)
+_EXPECTED_FORMATS = {
+    "countries": "a two-letter uppercase country code, such as DE",
+    "risk_countries": "a two-letter uppercase country code, such as DE",
+    "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit; "
+    "separate warehouses with semicolons, as in BERLIN:DE,AT;LEEDS",
+    "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
+    "payment_service": "stripe, none, an http(s):// URL or package.module:factory",
+    "carrier_service": "easypost, manual, an http(s):// URL or package.module:factory",
+    "warehouse_service": "manual, an http(s):// URL or package.module:factory",
+    "service": "manual, an http(s):// URL or package.module:factory",
+    "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
+    "risk_service": "none, rules, an http(s):// URL or package.module:factory",
+    "easypost_label_size": "a size in inches, such as 4x6",
+    "hs_code": "6, 8 or 10 digits, such as 691200",
+    "barcode": '1 to 128 ASCII characters in quotes, such as "4006381333931"',
+    "projections": "module:Class, such as shop.reports:DailyRevenue",
+    "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
+    "custom_steps": "module:name, such as shop.steps:erp_step",
+    "hold_rule": "module:function, such as shop.rules:hold_reason",
+    "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
+    "mail_language": "a language tag, such as en or pt-BR",
+    "customer_url": "an https:// URL without a password or query, such as https://orders.shop.example",
+    "payment_url": "an https:// URL whose path or query may contain {order}, {amount} and {currency}",
+    "customer_color": "a color with six hexadecimal digits, such as #1f4e79",
+    "api_url": "an https:// or http:// URL without a password",
+    "web_user_header": "an HTTP header name, such as X-Remote-User",
+    "url": "an https:// URL without a password or query, such as https://shop.example",
+    "[key]": "a name of letters, digits and underscores; a shop's name is lowercase and starts with a letter",
+    "web_proxy": "an IP address or network, such as 10.0.0.0/8",
+}
+"""Descriptions that replace each field's regular expression in error messages."""
+
+
+def load(
+    flags: Mapping[str, Any] | None = None,
+    *,
+    environment: Mapping[str, str] | None = None,
+    file: Path | None = None,
+    warn: Callable[[str], object] = lambda _message: None,
+) -> tuple[Settings, dict[str, str]]:
+    """Return the settings and the origin of each value. Raise `Misconfigured` listing every invalid field.
+
+    `warn` receives likely mistakes that earlier releases accepted, so that an upgrade does not stop an installation.
+    """
+    environment = os.environ if environment is None else environment
+    values: dict[str, Any] = {}
+    origins = dict.fromkeys(Settings.model_fields, "default")
+    named = named_file(file, environment)
+    path = named or Path(FILE)
+    for origin, layer in (
+        (str(path), _from_file(path, must_exist=bool(named))),
+        ("environment", _from_environment(environment)),
+        ("flag", {name: value for name, value in (flags or {}).items() if value is not None}),
+    ):
+        _resolve_aliases(layer, origin)
+        secrets = _from_secret_files(layer, origin, _secret_files())
+        _reject_unknown(layer, origin)
+        _parse_collections(layer, origin)
+        values |= layer | secrets
+        origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
+    _add_nested_secrets(values, environment)
+    try:
+        settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
+    except ValidationError as error:
+        problems = "; ".join(
+            _format_error(detail, origins) for detail in error.errors(include_input=False, include_url=False)
+        )
+        raise Misconfigured(f"settings: {problems}") from None
+    for name, problem in _likely_mistakes(settings, values):
+        warn(f"{name} ({origins[name]}): {problem}")
+    return settings, origins
+
+
+def named_file(file: Path | None, environment: Mapping[str, str] = os.environ) -> Path | None:
+    """Return the settings file that `--config` or else the environment names, if any."""
+    named = file or environment.get(f"{PREFIX}CONFIG")
+    return Path(named) if named else None
+
+
+def with_aliases(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Repeat renamed settings under their old names, for programs that read machine-readable output."""
+    return {**values, **{alias: values[name] for alias, name in ALIASES.items() if name in values}}
+
+
+def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Map environment variables that look like misspelled settings to the closest valid name.
+
+    Other unknown variables are ignored, because Kubernetes sets some with the same prefix for each service.
+    """
+    fields = _accepted_names()
+    names = [name.removeprefix(PREFIX).lower() for name in environment or os.environ if name.startswith(PREFIX)]
+    suggestions = {
+        field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY)
+        for field in names
+        if field not in fields and not re.fullmatch(_NESTED_SECRET, field)
+    }
+    return {
+        f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
+    }
+
+
+def is_secret(name: str) -> bool:
+    """Return whether a setting is masked in output and can be read from the file that `<name>_file` names."""
+    return name in _secret_files().values()
+
+
+def _parse_collections(layer: dict[str, Any], origin: str) -> None:
+    """Replace the text form of lists and mappings in place."""
+    if isinstance(warehouses := layer.get("warehouses"), str) and not warehouses.lstrip().startswith("["):
+        layer["warehouses"] = _parse_warehouses(origin, warehouses)
+    for name in _LISTS:
+        if isinstance(items := layer.get(name), str):
+            layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
+    _parse_json_values(layer, origin)
+    if isinstance(rules := layer.get("retries"), str):
+        layer["retries"] = _parse_retries(rules)
+    if isinstance(urls := layer.get("tracking_urls"), str):
+        layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+
+
+def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
+    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops"):
+        if isinstance(text := layer.get(name), str):
+            try:
+                layer[name] = json.loads(text)
+            except (ValueError, RecursionError):
+                raise Misconfigured(
+                    f"{name} ({origin}): the value is not valid JSON. Correct the JSON, or define this setting in "
+                    f"{FILE} as a TOML table or array"
+                ) from None
+
+
+def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    preferred = [country for warehouse in settings.warehouses for country in warehouse.countries]
+    for name, countries in (("risk_countries", settings.risk_countries), ("warehouses", preferred)):
+        for code in sorted(set(countries) - COUNTRIES):
+            advice = {"UK": "write GB", "EL": "write GR", "EU": "list the countries"}.get(code, "correct or remove it")
+            yield name, f"{code} is not an ISO 3166 country code, so it matches no order; {advice}"
+    for unknown in sorted(settings.ship_from.keys() - {warehouse.id for warehouse in settings.warehouses}):
+        yield "ship_from", f"{unknown} is not in `warehouses`, so its address is not used"
+    if (limit := settings.risk_above) and "." in str(raw["risk_above"]):
+        yield "risk_above", f"read as {limit} minor units (cents); write {limit * 100} for EUR or USD {limit}.00"
+    for name in ("risk_above", "risk_countries", "risk_other_country"):
+        if getattr(settings, name) and settings.risk_service != "rules":
+            yield name, 'has no effect; set risk_service = "rules"'
+
+
+def _resolve_aliases(layer: dict[str, Any], origin: str) -> None:
+    """Replace old names in place. One source may set both names only if their values are equal."""
+    for alias, name in ALIASES.items():
+        if alias in layer:
+            value = layer.pop(alias)
+            if layer.setdefault(name, value) != value:
+                raise Misconfigured(f"{origin}: {name} and its alias {alias} have different values; remove {alias}")
+
+
+def _accepted_names() -> set[str]:
+    return {*Settings.model_fields, *_secret_files(), *ALIASES}
+
+
+def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
+    try:
+        return tomllib.loads(read_text(path))
+    except FileNotFoundError:
+        if must_exist:
+            raise Misconfigured(f"settings file {path}: there is no such file") from None
+        return {}
+    # A number with thousands of digits raises a plain `ValueError`, not a `TOMLDecodeError`.
+    except (OSError, UnreadableTextError, ValueError) as error:
+        raise Misconfigured(f"settings file {path}: {error}") from None
+
+
+def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
+    layer: dict[str, Any] = {
+        field: environment[name] for name, field in _UNPREFIXED_VARIABLES.items() if environment.get(name)
+    }
+    for name, text in environment.items():
+        field = name.removeprefix(PREFIX).lower()
+        if name.startswith(PREFIX) and field in _accepted_names():
+            if "\n" in text or "\0" in text:
+                raise Misconfigured(f"environment variable {name}: must not contain a line break or NUL character")
+            layer[field] = text
+    return layer
+
+
+def _secret_files() -> dict[str, str]:
+    """Map `<name>_file` to `<name>` for each `SecretStr` setting."""
+    fields = Settings.model_fields.items()
+    secret = [name for name, field in fields if SecretStr in {field.annotation, *get_args(field.annotation)}]
+    return {f"{name}_file": name for name in secret if f"{name}_file" not in Settings.model_fields}
+
+
+def _from_secret_files(layer: dict[str, Any], origin: str, files: Mapping[str, str]) -> dict[str, FileText]:
+    """Remove the secrets' `<name>_file` entries from `layer` and return the file contents by setting name."""
+    secrets = {}
+    for name, field in files.items():
+        if path := layer.pop(name, None):
+            if field in layer:
+                raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
+            secrets[field] = FileText.read(Path(str(path)))
+    return secrets
+
+
+def _add_nested_secrets(values: dict[str, Any], environment: Mapping[str, str]) -> None:
+    """Give each warehouse and shop its secrets from environment variables or files, as for top-level secrets."""
+    if isinstance(entries := values.get("warehouses"), list | tuple):
+        values["warehouses"] = entries = [dict(entry) if isinstance(entry, dict) else entry for entry in entries]
+        for entry in (entry for entry in entries if isinstance(entry, dict)):
+            name = str(entry.get("id"))
+            _add_secret(entry, "service_token", token_setting(name), f"warehouse {name}", environment)
+    if isinstance(shops := values.get("shops"), dict):
+        values["shops"] = shops = {name: dict(shop) if isinstance(shop, dict) else shop for name, shop in shops.items()}
+        for name, shop in shops.items():
+            for field in SHOP_SECRETS if isinstance(shop, dict) else ():
+                _add_secret(shop, field, f"shop_{name}_{field}", f"shop {name}", environment)
+
+
+def _add_secret(entry: dict[str, Any], field: str, setting: str, origin: str, environment: Mapping[str, str]) -> None:
+    names = {field: PREFIX + setting.upper(), f"{field}_file": f"{PREFIX}{setting.upper()}_FILE"}
+    from_file = {key: entry.pop(key) for key in names if key in entry}
+    layer = {key: environment[name] for key, name in names.items() if environment.get(name)} or from_file
+    secrets = _from_secret_files(layer, origin, {f"{field}_file": field})
+    entry |= {key: _wrap_secret(secret) for key, secret in (layer | secrets).items()}
+
+
+def _wrap_secret(value: object) -> object:
+    """Wrap a secret read from a file, so that validation preserves the `FileText` and its path."""
+    return SecretStr(value) if isinstance(value, FileText) else value
+
+
+def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
+    """Parse warehouse IDs and their preferred countries from text such as `BERLIN:DE,AT;LEEDS:GB`."""
+    warehouses = []
+    for part in filter(None, text.split(";")):
+        warehouse_id, _, countries = part.partition(":")
+        warehouses.append(
+            {"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.replace(" ", "").split(",")))}
+        )
+    if not warehouses:
+        raise Misconfigured(
+            f"warehouses ({origin}): at least one warehouse is required; give each warehouse's ID and the "
+            "countries that it ships to, such as `EU:DE,FR;AMERICA:US,CA`"
+        )
+    return warehouses
+
+
+def _parse_retries(text: str) -> dict[str, dict[str, str]]:
+    """Parse retry rules from text such as `payment:attempts=20,backoff_cap_s=300;mail:attempts=5`."""
+    rules = {}
+    for part in filter(None, text.split(";")):
+        name, _, values = part.partition(":")
+        pairs = (pair.partition("=") for pair in filter(None, values.split(",")))
+        rules[name.strip()] = {field.strip(): value.strip() for field, _, value in pairs}
+    return rules
+
+
+def _reject_unknown(layer: Mapping[str, Any], origin: str) -> None:
+    for name in layer:
+        if name not in Settings.model_fields:
+            suggestions = get_close_matches(name, Settings.model_fields, n=1)
+            hint = f"; did you mean {suggestions[0]}?" if suggestions else ""
+            raise Misconfigured(f"{origin}: unknown setting {name!r}{hint}")
+
+
+def _format_error(error: Mapping[str, Any], origins: Mapping[str, str]) -> str:
+    name = ".".join(str(part) for part in error["loc"])
+    origin = origins.get(str(error["loc"][0]), "?") if error["loc"] else "?"
+    if error["type"] == "string_pattern_mismatch":
+        field = next(part for part in reversed(error["loc"]) if isinstance(part, str))
+        return f"{name} ({origin}): must be {_EXPECTED_FORMATS.get(field, 'in the documented format')}"
+    return f"{name} ({origin}): {error['msg']}"
