@@ -91,7 +91,7 @@ class Gateway:
     @once
     def simulated_services(self) -> "SimulatedServices":
         """Return which services are simulated."""
-        from orderwright.infrastructure.gateways.health import find_simulated_services
+        from orderwright.infrastructure.gateways.simulated_services import find_simulated_services
 
         return find_simulated_services(self._settings)
 
