@@ -8,9 +8,9 @@ from datetime import date, datetime
 from typing import Generic, Literal, TypeAlias, TypeVar
 
 from orderwright.application.custom_steps.queries import OrderStep
-from orderwright.application.customer import Customer
-from orderwright.application.open_enum import OpenEnum
 from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
+from orderwright.application.queries.customer import Customer
+from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.domain.order.events import Outcome
 from orderwright.domain.values import Units

@@ -17,12 +17,12 @@ from orderwright.application.api.models import (
     ParcelStatus,
 )
 from orderwright.application.custom_steps.queries import order_steps
-from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections import order_stages
 from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.queries.customer import customer_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from orderwright.application.bundles.catalog import MAX_COMPONENTS
 from orderwright.application.bundles.models import BundleComponent
+from orderwright.application.files.csv_cells import parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table
-from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
 from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

@@ -10,9 +10,9 @@ import msgspec
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.service_messages import reveal_message
-from orderwright.application.open_enum import OpenEnum
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import EventReader
+from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.domain.custom_steps.state import Status
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView

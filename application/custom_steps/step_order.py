@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from orderwright.application.customer import Customer, customer_of
+from orderwright.application.queries.customer import Customer, customer_of
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import StepSubject
 from orderwright.domain.personal import Person

@@ -18,7 +18,7 @@ from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent, StockStore
 from orderwright.application.reconcile.payments import ORDERS_PER_READ
-from orderwright.application.stock_and_cancellation_csv import StockTable
+from orderwright.application.stock.stock_csv import StockTable
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import stock_stream

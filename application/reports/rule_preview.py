@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from orderwright.application.business_rules import HoldRule
 from orderwright.application.custom_steps.definition import CustomStep
 from orderwright.application.custom_steps.functions import select_steps
 from orderwright.application.engine.job_queue_repair import read_histories
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.business_rules import HoldRule
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history

@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from orderwright.application.files.csv_cells import TOTAL, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.shipping.batch_shipping import MAX_SHIPMENTS, Shipment
-from orderwright.application.stock_and_cancellation_csv import TOTAL, parse_id, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from orderwright.application import stock_and_cancellation_csv as files
+from orderwright.application.files.csv_cells import TOTAL, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
-from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.stock.stock_csv import COUNT, NAMED_WAREHOUSE, SKU, StockRow, StockTable
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -89,8 +89,8 @@ class CountFile:
                     self.warnings.append(f"{record.location}: skipped, because {subject} {reason}")
                     continue
                 name = f"the column {place[:40]!r}" if layout.has_location_columns else "the quantity"
-                units = files.parse_units(quantity.removeprefix("'"), name, record.location, signed=True)
-                yield StockRow(record.location, place, files.parse_id(sku, "sku", record.location), units, {})
+                units = parse_units(quantity.removeprefix("'"), name, record.location, signed=True)
+                yield StockRow(record.location, place, parse_id(sku, "sku", record.location), units, {})
 
     def _select(self, rows: Sequence[StockRow]) -> list[StockRow]:
         """Give each row its warehouse. Several locations are added up only if the operator has selected them."""
@@ -129,7 +129,7 @@ def _detect_layout(path: Path | MemoryFile) -> _Layout | None:
 def _layout_of(names: Sequence[str]) -> _Layout | None:
     """Recognize an export by its header. A file with a warehouse column has our own layout."""
     headers = {normalize_header(name): name for name in names}
-    if files.NAMED_WAREHOUSE.is_among(headers):
+    if NAMED_WAREHOUSE.is_among(headers):
         return None
     if "sku" in headers:
         has_location = "location" in headers or "site" in headers
@@ -140,11 +140,11 @@ def _layout_of(names: Sequence[str]) -> _Layout | None:
         if on_hand and ("handle" in headers or len(on_hand) > 1):  # Shopify, with a row per location
             return _Layout("sku", sorted(on_hand, key=lambda name: "new" not in name.lower()))
         places = [name for name in names if not _SHOPIFY_DETAILS.fullmatch(normalize_header(name))]
-        has_own_columns = has_location or files.COUNT.is_among(headers)
+        has_own_columns = has_location or COUNT.is_among(headers)
         if places and {"handle", "option1value"} <= headers.keys() and not has_own_columns:  # Shopify, by column
             return _Layout("sku", places, has_location_columns=True, excludes_reserved=True)
     quantities = [name for name in names if normalize_header(name) in _ODOO_QUANTITIES]
-    if len(quantities) == 1 and not files.SKU.is_among(headers):  # Odoo
+    if len(quantities) == 1 and not SKU.is_among(headers):  # Odoo
         for name in ("internalreference", "productinternalreference", "product"):
             if name in headers:
                 return _Layout(name, quantities)
@@ -161,7 +161,7 @@ def _quantities_by_place(layout: _Layout, record: Row) -> dict[str, str]:
 def _why_no_stock(sku: str, quantity: str, product_type: str) -> str:
     if product_type.lower().startswith(("variable", "grouped")):
         return "is a parent product"
-    if not sku or files.TOTAL.fullmatch(sku):
+    if not sku or TOTAL.fullmatch(sku):
         return "has no SKU"
     if quantity.lower() == "not stocked":
         return "is not stocked"

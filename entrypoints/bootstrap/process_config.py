@@ -7,8 +7,8 @@ from datetime import timedelta
 from typing import Literal
 
 from orderwright.application.breakers.model import Limits
-from orderwright.application.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
+from orderwright.application.orders.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.id_encoding import encode_id

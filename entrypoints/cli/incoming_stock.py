@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application import stock_and_cancellation_csv as files
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.files import csv_cells
+from orderwright.application.stock.stock_csv import DATE, DELIVERY, StockRow, StockTable, merge_rows
 from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -68,7 +68,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
 
     default = _date(day)
     if file is not None:
-        table = StockTable(file, "quantity", (files.DELIVERY, files.DATE), warehouse=warehouse or "", expected=True)
+        table = StockTable(file, "quantity", (DELIVERY, DATE), warehouse=warehouse or "", expected=True)
         rows = _dated_rows(cli, table, delivery, sku, quantity)
     elif not delivery:
         raise Usage("specify the delivery's ID with --delivery")
@@ -121,7 +121,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
         rows = [stock.single_row(origin, sku, quantity)]
     else:
         rows = stock.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
-        rows = [row for row in files.merge_rows(rows) if row.units]
+        rows = [row for row in merge_rows(rows) if row.units]
         stock.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))
     commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
@@ -207,14 +207,14 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
             raise CommandRefused(
                 "the row has no delivery ID; add a `delivery` column, or pass --delivery", field=row.location
             )
-        name, day = decode_id(files.parse_id(name, "delivery", row.location)), _iso_date(row)
+        name, day = decode_id(csv_cells.parse_id(name, "delivery", row.location)), _iso_date(row)
         if days.setdefault((row.warehouse, row.sku, name), day) != day:
             raise CommandRefused(
                 f"delivery {name} lists this SKU with two dates; give each date its own delivery ID", field=row.location
             )
         rows.append(row._replace(extra={"delivery": name, "date": day}))
     stock.require_rows(rows, table.path)
-    return files.merge_rows(rows, "delivery")
+    return merge_rows(rows, "delivery")
 
 
 def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -> int:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from orderwright.application.files.text_files import decode_text
-from orderwright.application.stock_and_cancellation_csv import Cancellation, read_cancellations
+from orderwright.application.orders.cancellation_csv import Cancellation, read_cancellations
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id

@@ -41,8 +41,8 @@ def preview(
     Each order is evaluated as it was at its first fraud check, and compared with the holds and steps that it got then.
     The command calls the rule and the `when` functions, but never `run` or `undo`. It exits with 3 if one of them fails.
     """
-    from orderwright.application.business_rules import HoldRule, check_rule
     from orderwright.application.custom_steps.definition import load_steps
+    from orderwright.application.orders.business_rules import HoldRule, check_rule
     from orderwright.application.reports.period import Period
     from orderwright.application.reports.rule_preview import RulePreview
 

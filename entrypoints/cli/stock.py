@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.files.csv_cells import parse_units
 from orderwright.application.files.csv_reader import normalize_header
-from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows, parse_units
+from orderwright.application.stock.stock_csv import REASON, StockRow, StockTable, merge_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import (

@@ -10,7 +10,7 @@ import typer
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock_and_cancellation_csv import StockRow, merge_rows
+from orderwright.application.stock.stock_csv import StockRow, merge_rows
 from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

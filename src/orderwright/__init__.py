@@ -13,7 +13,6 @@ Exports are loaded on first use, so importing this package is fast.
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from orderwright.application.business_rules import RuleOrder as RuleOrder
     from orderwright.application.custom_steps.definition import CustomStep as CustomStep
     from orderwright.application.custom_steps.definition import StepResult as StepResult
     from orderwright.application.custom_steps.step_order import StepLine as StepLine
@@ -22,6 +21,7 @@ if TYPE_CHECKING:
     from orderwright.application.intake.accept import AlreadyKnown as AlreadyKnown
     from orderwright.application.intake.accept import Outcome as Outcome
     from orderwright.application.intake.accept import Refused as Refused
+    from orderwright.application.orders.business_rules import RuleOrder as RuleOrder
     from orderwright.application.projections.projection import Batch as Batch
     from orderwright.application.projections.projection import Projection as Projection
     from orderwright.application.projections.projection import Table as Table

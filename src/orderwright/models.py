@@ -19,10 +19,10 @@ from orderwright.application.bundles.models import Bundle as Bundle
 from orderwright.application.bundles.models import BundleChange as BundleChange
 from orderwright.application.bundles.models import BundleComponent as BundleComponent
 from orderwright.application.custom_steps.queries import OrderStep as OrderStep
-from orderwright.application.customer import Customer as Customer
 from orderwright.application.projections.order_stages import FulfillmentStatus as FulfillmentStatus
 from orderwright.application.projections.order_stages import OrderStatus as OrderStatus
 from orderwright.application.projections.order_stages import PaymentStatus as PaymentStatus
+from orderwright.application.queries.customer import Customer as Customer
 from orderwright.application.returns.queries import ReturnEntry as ReturnEntry
 from orderwright.application.returns.queries import ReturnLine as ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch as PrintBatch

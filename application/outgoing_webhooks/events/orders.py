@@ -3,8 +3,8 @@
 from datetime import date
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.open_enum import OpenEnum
 from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
+from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.domain import order
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import Outcome

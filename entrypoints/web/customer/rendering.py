@@ -19,7 +19,7 @@ from jinja2 import DictLoader
 from orderwright.application.customer_page.content import AwaitedPayment, CustomerReturn, Item, OrderContent, Parcel
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
-from orderwright.application.locale_formatting import (
+from orderwright.application.queries.locale_formatting import (
     amount,
     format_deadline,
     format_long_date,

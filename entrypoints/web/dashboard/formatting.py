@@ -9,7 +9,7 @@ from functools import lru_cache
 from babel import Locale
 from babel.dates import format_date
 
-from orderwright.application import locale_formatting
+from orderwright.application.queries import locale_formatting
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.currencies import EXPONENTS
 

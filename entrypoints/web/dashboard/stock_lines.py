@@ -21,7 +21,7 @@ from orderwright.application.stock.commands import ReceiveStock, similar_deliver
 from orderwright.application.stock.count_batches import CountedSku, CountRun
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.stock_and_cancellation_csv import StockTable, merge_rows, pasted_table
+from orderwright.application.stock.stock_csv import StockTable, merge_rows, pasted_table
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id

@@ -22,7 +22,7 @@ from jinja2.loaders import FunctionLoader, PackageLoader
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
-from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.application.queries.locale_formatting import amount, format_long_date, language_fallbacks, locale
 from orderwright.application.settings.branding import Asset, text_color
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.order.prices import EmailDetails

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from babel import Locale
 
-from orderwright.application.locale_formatting import amount, format_deadline
+from orderwright.application.queries.locale_formatting import amount, format_deadline
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks

@@ -16,7 +16,7 @@ from importlib.resources.abc import Traversable
 from pathlib import Path
 
 from orderwright.application.files.text_files import UnreadableTextError, decode_text
-from orderwright.application.locale_formatting import locale
+from orderwright.application.queries.locale_formatting import locale
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 
 _EXTENSIONS = (".txt", ".html")

@@ -10,9 +10,9 @@ from msgspec import structs
 
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
-from orderwright.application.business_rules import HoldRule
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.intake.accept import AlreadyKnown, Intake
+from orderwright.application.orders.business_rules import HoldRule
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.application.submission import parse_order

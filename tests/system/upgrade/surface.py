@@ -26,16 +26,18 @@ from babel import Locale
 from pydantic import BaseModel
 
 import orderwright
-from orderwright.application import stock_and_cancellation_csv
 from orderwright.application.api import error_responses
 from orderwright.application.bundles import csv_file as bundle_csv
+from orderwright.application.files.csv_cells import QUANTITY_HEADERS
 from orderwright.application.files.csv_reader import Column
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.intake import reply_codec
+from orderwright.application.orders import cancellation_csv
 from orderwright.application.outgoing_webhooks import message_builder
 from orderwright.application.ports.messaging import INTAKE_QUEUE, REPLY_QUEUE_PREFIX
 from orderwright.application.settings import loader, runtime_settings, startup_settings
 from orderwright.application.shipping import shipment_csv
+from orderwright.application.stock import stock_csv
 from orderwright.commands import Command
 from orderwright.entrypoints.bootstrap import service_protocol
 from orderwright.entrypoints.cli import exit_codes
@@ -321,15 +323,17 @@ def _messages() -> Entries:
 def _files() -> Entries:
     """Describe order mappings, and the headers that each column of a CSV file accepts."""
     yield "file mapping", list(_model_fields(TableMapping))
-    for kind, module in {"stock": stock_and_cancellation_csv, "bundles": bundle_csv, "shipments": shipment_csv}.items():
+    readers = {"stock": [stock_csv, cancellation_csv], "bundles": [bundle_csv], "shipments": [shipment_csv]}
+    for kind, modules in readers.items():
         headers = set()
-        for value in vars(module).values():
+        for value in (value for module in modules for value in vars(module).values()):
             for column in value if isinstance(value, tuple) else [value]:
                 if isinstance(column, Column):
                     headers.update(f"{column.name}={header}" for header in (column.name, *column.synonyms))
         yield f"file {kind}", sorted(headers)
-    for quantity in ("quantity", "received", "adjusted", "expected", "counted"):
-        yield f"file stock {quantity}", list(getattr(stock_and_cancellation_csv, f"_{quantity.upper()}"))
+    yield "file stock quantity", list(QUANTITY_HEADERS)
+    for quantity in ("received", "adjusted", "expected", "counted"):
+        yield f"file stock {quantity}", list(getattr(stock_csv, f"_{quantity.upper()}"))
 
 
 def _templates() -> Entries:

@@ -10,7 +10,7 @@ FOLDERS = [
     *(f"domain/process/{name}" for name in ("edits", "payments", "returns", "shipping")),
     *(f"application/{name}" for name in ("commands", "orders", "returns", "shipping", "stock")),
 ]
-WITHOUT_FORM = {"count_file.py", "shipment_csv.py", "batch_shipping.py"}
+WITHOUT_FORM = {"cancellation_csv.py", "count_file.py", "shipment_csv.py", "batch_shipping.py"}
 """Modules whose refusals are about files and batches."""
 MACHINERY = re.compile(r"`|(?<![\w-])--[a-z]|orderwright [a-z]")
 

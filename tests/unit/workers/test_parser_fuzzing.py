@@ -10,12 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.bundles.csv_file import read_bundles
+from orderwright.application.orders.cancellation_csv import read_cancellations
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, read_cancellations
+from orderwright.application.stock.stock_csv import REASON, StockTable
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import Misconfigured
-from orderwright.application.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.application.feed.envelope import from_recorded
+from orderwright.application.orders.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.commands import HoldOrder, ReleaseOrder
 from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import AssessRisk, AuthorizePayment
