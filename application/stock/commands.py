@@ -15,7 +15,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.transfers import count_notice
+from orderwright.domain.stock.transfers import count_notice
 
 MAX_DELIVERY_ITEMS = 10_000
 SIMILAR_DELIVERY_AGE = timedelta(days=31)

@@ -15,7 +15,7 @@ from orderwright.application.stock.count_stock import CountHistory, CountStock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.stock import StockCounted
-from orderwright.domain.stock_count import is_large_loss
+from orderwright.domain.stock.counts import is_large_loss
 
 REPEAT_WINDOW = timedelta(hours=24)
 

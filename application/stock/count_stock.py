@@ -14,9 +14,9 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.stock_count import Comparison, compare
+from orderwright.domain.stock.counts import Comparison, compare
+from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
-from orderwright.domain.transfers import count_notice
 from orderwright.domain.values import by_sku
 
 MAX_AGE = timedelta(days=31)

@@ -15,8 +15,8 @@ from orderwright.application.stock.transfer_history import TransferHistory
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound
+from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import warehouse_and_sku
-from orderwright.domain.transfers import count_notice
 
 MAX_YEARS_AWAY = 5
 

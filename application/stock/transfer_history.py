@@ -8,8 +8,8 @@ from orderwright.application.commands.stock_command import StockCommand, StockCo
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.stock import BookingEvent, StockReceived
+from orderwright.domain.stock.transfers import Transfer
 from orderwright.domain.streams import warehouse_and_sku
-from orderwright.domain.transfers import Transfer
 
 
 class TransferHistory:

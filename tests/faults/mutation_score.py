@@ -27,7 +27,7 @@ from _pytest.runner import runtestprotocol
 from mutmut.mutation.file_mutation import Mutation, create_mutations
 
 SOURCES = """
-    domain/bundles.py domain/stock*.py domain/payment/*.py
+    domain/bundles.py domain/stock/*.py domain/payment/*.py
     domain/order/cancellation.py domain/order/commands.py domain/order/editing.py
     domain/process/payments/capture_amounts.py domain/process/edits/rules.py domain/process/payments/balance.py
     domain/process/stock/promise_dates.py domain/process/shipping/surplus.py domain/process/core/warehouse_selection.py

@@ -15,12 +15,12 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.bundles import Recipe
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.domain.streams import (
     fulfillment_stream,
     order_id_of,

@@ -26,7 +26,7 @@ from orderwright.domain.process.core.check_requests import (
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
 from orderwright.domain.stock import StockEvent
-from orderwright.domain.stock_count import has_doubtful_write_off
+from orderwright.domain.stock.counts import has_doubtful_write_off
 from orderwright.domain.streams import stock_stream
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units
 

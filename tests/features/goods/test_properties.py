@@ -10,8 +10,6 @@ from orderwright.application.engine import promise_reader
 from orderwright.application.shipping import batch_shipping, packing
 from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
-from orderwright.domain import stock_count
-from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.order import Order, editing
 from orderwright.domain.process import mark_shipped, scheduling
 from orderwright.domain.process.core import warehouse_selection
@@ -19,6 +17,8 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import balance, capture_amounts
 from orderwright.domain.process.shipping import departures, goods_checks
 from orderwright.domain.process.stock import allocation, promise_dates, stock_losses
+from orderwright.domain.stock import counts
+from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.refund_bugs import REFUND_BUGS
@@ -124,7 +124,7 @@ def ignore_cancellations(view, edit):
         (allocation, "_outdate_label", lambda *_: (), "K41", 2),
         (allocation, "end_plans", lambda *_: (), "twice", 2),
         (CountHistory, "_packed_units", lambda *_: 0, "stock", 13),
-        (stock_count, "movements", lambda _event: Counter(), "stock", 3),
+        (counts, "movements", lambda _event: Counter(), "stock", 3),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
         (allocation, "_places", lambda *_: {}, "overtaken", 5),

@@ -21,7 +21,8 @@ from itertools import groupby
 from typing import NamedTuple
 
 from orderwright.domain.bundles import Recipe
-from orderwright.domain.stock import Claim, Ledger
+from orderwright.domain.stock.ledger import Ledger
+from orderwright.domain.stock.state import Claim
 
 BEFORE_ALL = datetime(1970, 1, 1, tzinfo=UTC)
 """The time of an order that an earlier release queued, until its next allocation records the true time."""

@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from orderwright.domain import stock as stocks
-from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.bundles import Component
+from orderwright.domain.stock.backorder_queue import BackorderQueue
 from tests.kit.orders import NOON
 from tests.kit.plugins.seeds import run_seed
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.stock import (
+from orderwright.domain.stock.events import (
     StockAdjusted,
     StockCounted,
     StockEvent,

@@ -11,8 +11,17 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.stock.events import (
+    BookingEvent,
+    IncomingStockCancelled,
+    StockAdjusted,
+    StockCounted,
+    StockCountRequested,
+    StockExpected,
+    StockReceived,
+    StockTransferred,
+)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -25,35 +34,35 @@ class Transfer:
     """
 
     destination: str
-    first: stocks.StockExpected
-    latest: stocks.StockExpected | None = None
+    first: StockExpected
+    latest: StockExpected | None = None
     sent: int = 0
     outstanding: int = 0
-    cancellation: stocks.IncomingStockCancelled | None = None
+    cancellation: IncomingStockCancelled | None = None
     found: Counter[str] = field(default_factory=Counter)
     is_origin_reduced: bool = False
 
-    def apply(self, warehouse: str, event: stocks.BookingEvent) -> None:
+    def apply(self, warehouse: str, event: BookingEvent) -> None:
         """Apply the SKU's next event at any warehouse."""
         match event:
-            case stocks.StockCounted():
+            case StockCounted():
                 if self.latest and event.counted_at >= self.first.at:
                     self.found[warehouse] = max(0, self.found[warehouse] + event.difference)
-            case stocks.StockAdjusted():
+            case StockAdjusted():
                 if self.cancellation and warehouse == self.first.origin and event.quantity < 0:
                     self.is_origin_reduced = True
             case _ if event.delivery != self.first.delivery:
                 pass
-            case stocks.StockTransferred() if warehouse == self.first.origin:
+            case StockTransferred() if warehouse == self.first.origin:
                 self.sent += event.quantity
-            case stocks.StockExpected() if warehouse == self.destination and event.origin:
+            case StockExpected() if warehouse == self.destination and event.origin:
                 self.latest = event
                 self.outstanding = event.outstanding
-            case stocks.StockReceived() if warehouse == self.destination:
+            case StockReceived() if warehouse == self.destination:
                 self.outstanding = max(0, self.outstanding - event.quantity)
-            case stocks.StockReceived():
+            case StockReceived():
                 self.found[warehouse] += event.quantity - event.transferred
-            case stocks.IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
+            case IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
                 self.outstanding = 0
                 self.cancellation = event
             case _:
@@ -64,7 +73,7 @@ class Transfer:
         taken_back = self.first.quantity - self.sent
         return self.outstanding + taken_back
 
-    def receive(self, warehouse: str, quantity: int, *, by: str, at: datetime) -> list[tuple[str, stocks.BookingEvent]]:
+    def receive(self, warehouse: str, quantity: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
         """Return the events of a receipt, each with its warehouse. The receipt is last. Raises `CommandRefused`."""
         origin = self.first.origin
         delivery = self.first.delivery
@@ -83,19 +92,19 @@ class Transfer:
             doubtful.add(warehouse)
         if quantity > taken:
             doubtful.add(origin)  # its stock can still include the other units
-        request = stocks.StockCountRequested(delivery=delivery, at=at)
+        request = StockCountRequested(delivery=delivery, at=at)
         requests = [(name, request) for name in sorted(doubtful)]
         corrections = self._redirect(warehouse, taken, by=by, at=at) if taken else []
-        receipt = stocks.StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
+        receipt = StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
         return [*requests, *corrections, (warehouse, receipt)]
 
-    def _redirect(self, warehouse: str, units: int, *, by: str, at: datetime) -> list[tuple[str, stocks.BookingEvent]]:
+    def _redirect(self, warehouse: str, units: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
         """Return the events that send units to `warehouse` if they were lost or on their way to another one."""
         origin = self.first.origin
         delivery = self.first.delivery
-        resent = stocks.StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
+        resent = StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
         if self.cancellation:  # it took the units back at the origin and wrote them off there, so undo both
-            recovered = stocks.StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
+            recovered = StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
             return [(origin, recovered), (origin, resent)]
         if warehouse == self.destination:
             return []

@@ -1,0 +1,206 @@
+"""The commands that change the stock of one SKU at one warehouse."""
+
+from collections.abc import Sequence
+from datetime import date, datetime
+
+from msgspec import Struct
+from msgspec.structs import asdict, replace
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.stock.events import (
+    AllocationReleased,
+    BackorderWithdrawn,
+    BookingEvent,
+    StockAdjusted,
+    StockAllocated,
+    StockBackordered,
+    StockEvent,
+    StockExpected,
+    StockReceived,
+    StockShipped,
+    StockTransferred,
+)
+from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
+
+
+class StockCommand(Struct, frozen=True, kw_only=True):
+    """A request to change the stock of one SKU at one warehouse."""
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
+        raise NotImplementedError
+
+
+def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:
+    return command.decide(stock)
+
+
+class Receive(StockCommand, frozen=True, kw_only=True):
+    """Add an inbound delivery to the stock on hand."""
+
+    quantity: int
+    delivery: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.quantity <= 0:
+            raise CommandRefused("must be at least 1", field="quantity")
+        incoming = stock.incoming.get(self.delivery)
+        transferred = min(self.quantity, incoming.outstanding) if incoming and incoming.origin else 0
+        return [StockReceived(quantity=self.quantity, delivery=self.delivery, at=self.at, transferred=transferred)]
+
+
+class Allocate(StockCommand, frozen=True, kw_only=True):
+    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command.
+
+    The caller checks that no older order needs the units. With `additional`, the parcel may already have an allocation.
+    """
+
+    fulfillment_id: str
+    order_id: str
+    quantity: int
+    additional: bool = False
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.fulfillment_id in stock.allocations and not self.additional:
+            return []
+        if self.quantity <= 0:
+            raise CommandRefused("must be at least 1", field="quantity")
+        if self.quantity > stock.unallocated():
+            raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
+        return [StockAllocated(fulfillment_id=self.fulfillment_id, order_id=self.order_id, quantity=self.quantity)]
+
+
+class Backorder(StockCommand, frozen=True, kw_only=True):
+    """Set an order's backordered quantity. A quantity of 0 only keeps its queue position."""
+
+    order_id: str
+    quantity: int
+    claim: Claim = PLAIN_CLAIM
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if stock.backorders.get(self.order_id) == self.quantity and stock.claim_of(self.order_id) == self.claim:
+            return []
+        return [StockBackordered(order_id=self.order_id, quantity=self.quantity, **asdict(self.claim))]
+
+
+class Leave(StockCommand, frozen=True, kw_only=True):
+    """Remove an order from the backorder queue."""
+
+    order_id: str
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        return [BackorderWithdrawn(order_id=self.order_id)] if self.order_id in stock.backorders else []
+
+
+class Release(StockCommand, frozen=True, kw_only=True):
+    """Release `quantity` units of a parcel's allocation, or all of it if None."""
+
+    fulfillment_id: str
+    quantity: int | None = None
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        allocated = stock.allocations.get(self.fulfillment_id, 0)
+        released = allocated if self.quantity is None else min(allocated, self.quantity)
+        return [AllocationReleased(fulfillment_id=self.fulfillment_id, quantity=released)] if released else []
+
+
+class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
+    """Deduct a parcel's allocated units from the stock on hand."""
+
+    fulfillment_id: str
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        allocated = stock.allocations.get(self.fulfillment_id, 0)
+        if allocated > stock.on_hand:
+            raise CommandRefused(
+                f"not enough stock to ship the parcel: only {stock.on_hand} on hand, {allocated} to ship",
+                field="quantity",
+            )
+        return [StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated)] if allocated else []
+
+
+class Adjust(StockCommand, frozen=True, kw_only=True):
+    """Correct the stock on hand by `quantity`. It cannot fall below the allocated quantity."""
+
+    quantity: int
+    reason: str
+    by: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.quantity == 0:
+            return []
+        if stock.on_hand + self.quantity < stock.allocated:
+            raise CommandRefused(
+                f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
+                field="quantity",
+            )
+        return [StockAdjusted(**asdict(self))]
+
+
+class Expect(StockCommand, frozen=True, kw_only=True):
+    """Announce or change a delivery of `quantity` units in total, of which `received` have already arrived.
+
+    A change without `expected_on` keeps the date.
+    """
+
+    delivery: str
+    quantity: int
+    received: int
+    expected_on: date | None
+    by: str
+    at: datetime
+    origin: str = ""
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        before = stock.incoming.get(self.delivery)
+        if before and self.origin:
+            raise CommandRefused(f"{self.delivery} is already expected; give the transfer a new ID", field="delivery")
+        if before and before.origin and self.quantity != before.quantity:
+            raise CommandRefused(
+                f"delivery {self.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
+                "date can change; receive what arrives and cancel the rest",
+                field="quantity",
+            )
+        outstanding = max(0, self.quantity - self.received)
+        after = Incoming(
+            quantity=self.quantity, outstanding=outstanding, expected_on=self.expected_on, origin=self.origin
+        )
+        if before:
+            after = replace(after, expected_on=self.expected_on or before.expected_on, origin=before.origin)
+        has_fully_arrived = before is None and outstanding == 0
+        if after == before or has_fully_arrived:
+            return []
+        if not (after.expected_on or after.origin):
+            raise CommandRefused(f"delivery {self.delivery} is new, so it needs a date", field="date")
+        return [StockExpected(delivery=self.delivery, by=self.by, at=self.at, **asdict(after))]
+
+
+class TransferOut(StockCommand, frozen=True, kw_only=True):
+    """Send units that no order needs to another warehouse. A negative `quantity` takes units of a transfer back."""
+
+    quantity: int
+    delivery: str
+    destination: str
+    by: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        free = max(0, stock.available())
+        if self.quantity > free:
+            raise CommandRefused(
+                f"cannot transfer {self.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not "
+                "needed for orders",
+                field="quantity",
+            )
+        return [StockTransferred(**asdict(self))]
+
+
+class Record(StockCommand, frozen=True, kw_only=True):
+    """Record an event whose rule needs the history or other warehouses. The caller has applied that rule."""
+
+    event: BookingEvent
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        return [self.event]
