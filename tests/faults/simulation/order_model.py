@@ -367,7 +367,7 @@ def _capturing(order: Order, _: str, event: Any) -> None:
     is_surplus = order.taken and _number(event.fulfillment_id) == 0  # charged at checkout for unshipped goods
     for parcel in (event.fulfillment_id, *(share.fulfillment_id for share in event.along)):
         require(is_surplus or order.parcels[parcel].state in ("shipped", "delivered"), "captured before handover")
-        require(parcel not in order.captured.keys() | order.settled, "captured twice")
+        require(is_surplus or parcel not in order.captured.keys() | order.settled, "captured twice")
         order.unpaid.discard(parcel)
     _start_payment_call(order, event)
     order.captured_together = {share.fulfillment_id for share in event.along}
@@ -378,8 +378,9 @@ def _captured(order: Order, _: str, event: Any) -> None:
         order.captured_together.remove(event.fulfillment_id)
     else:
         _finish_payment_call(order, event)
-    require(event.fulfillment_id not in order.captured, "captured twice")
-    order.captured[event.fulfillment_id] = event.amount.amount
+    is_surplus = order.taken and _number(event.fulfillment_id) == 0  # each cancellation frees a part of the prepayment
+    require(is_surplus or event.fulfillment_id not in order.captured, "captured twice")
+    order.captured[event.fulfillment_id] = order.captured.get(event.fulfillment_id, 0) + event.amount.amount
     order.collected[event.key.partition(":")[0]] += event.amount.amount
     require(sum(order.captured.values()) + order.voided <= order.authorized, "more captured than authorized")
 
@@ -424,6 +425,12 @@ def _refund_requested(order: Order, order_id: str, event: Any) -> None:
     require(event.number == len(order.refunds) + 1, "refund number out of sequence")
     require(all(share.amount.amount > 0 for share in event.shares) and event.shares, "empty refund")
     order.refunds[event.number] = {share.fulfillment_id: RefundShare(share.amount.amount) for share in event.shares}
+    if order.taken:  # a prepayment can be refunded before anything ships, as parcel 0
+        paid = order.authorized + sum(order.edits.captured(order_id).values())
+        shares = [share for refund in order.refunds.values() for share in refund.values()]
+        refunded = sum(share.amount for share in shares if share.state != "withdrawn")
+        require(refunded <= paid, f"refunds of {refunded} exceed the {paid} paid")
+        captures[f"{order_id}+0"] = order.authorized
     for name, captured in captures.items():
         shares = [refund[name] for refund in order.refunds.values() if name in refund]
         refunded = sum(share.amount for share in shares if share.state != "withdrawn")

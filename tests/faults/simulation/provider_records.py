@@ -30,8 +30,12 @@ class ProviderRecords:
         self._sql = ledger.sql
 
     def authorizations(self, order_id: str) -> list[Authorization]:
-        """Return the order's own authorizations, without those for edits."""
-        rows = self._sql("SELECT key, amount, captured, voided FROM authorizations WHERE order_id = ?", order_id)
+        """Return the order's own authorizations, without those for edits. An expired amount counts as voided."""
+        rows = self._sql(
+            "SELECT key, a.amount, captured, voided + coalesce(e.amount, 0) FROM authorizations a"
+            " LEFT JOIN expiries e ON e.authorization = a.reference WHERE a.order_id = ?",
+            order_id,
+        )
         return [Authorization(*row) for key, *row in rows if not surcharge_number(key)]
 
     def surcharges(self, order_id: str) -> list[tuple[int, Authorization]]:
