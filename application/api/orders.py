@@ -20,7 +20,7 @@ from orderwright.application.api.operation import Id, Number, Operation, stored_
 from orderwright.application.api.order_response import Returnable, build_order
 from orderwright.application.api.scopes import Scope
 from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.orders.flag_shop_change import FlagShopChange

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from orderwright.application.commands.command import Transition
 from orderwright.application.engine.append_requests import build_append_request
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
 from orderwright.domain.errors import VersionConflict
 from orderwright.domain.process import OrderView, Policy

@@ -22,7 +22,7 @@ from orderwright.application.commands.stock_handler import StockHandler, stock_c
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_originals, read_views
-from orderwright.application.engine.order_runner import LoadedOrder, view_of
+from orderwright.application.engine.loaded_order import LoadedOrder, view_of
 from orderwright.application.engine.replacement_order_holds import read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from orderwright.application.commands.event_writer import wake_ups_for
 from orderwright.application.dead_letters.resolution_instructions import custom_step_options
 from orderwright.application.engine.append_requests import build_append_request
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE

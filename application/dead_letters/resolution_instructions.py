@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.domain.id_encoding import decode_id, shell_quote_id

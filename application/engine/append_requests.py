@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Context, after

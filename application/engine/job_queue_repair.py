@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes

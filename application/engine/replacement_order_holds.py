@@ -5,21 +5,56 @@ orders and builds the event store writes that put them on hold. The worker store
 their cause.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
 from orderwright.application.engine.append_requests import build_append_request, with_reservations
+from orderwright.application.engine.batch_part import BatchFeature, LinkedOrders, Part
 from orderwright.application.engine.job_queue_repair import read_views
-from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
+from orderwright.application.engine.order_runner import AdvanceResult, Inputs
 from orderwright.application.ports.store import AppendRequest, EventReader
 from orderwright.domain.fulfillment import DeliveryWithdrawn
+from orderwright.domain.outside import ParcelStatus
 from orderwright.domain.process import OrderView, extend, order_stream, payment_stream
+from orderwright.domain.process.core.context import at_all_warehouses
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.payments.sync import reverses_payment
 from orderwright.domain.process.returns.found_parcels import hold_unneeded_replacements
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.steps import Context
+from orderwright.domain.process.stock.allocation import backordered_stock
+
+
+@dataclass(frozen=True, slots=True)
+class ReplacementHolds(BatchFeature):
+    """Links an order to its replacements when a response may be a reason to hold them."""
+
+    store: EventReader
+    warehouses: Sequence[str]
+
+    def needs_own_part(self, view: OrderView, inputs: Inputs) -> bool:
+        """The batch may contain one of the replacements, which must not advance before its hold is stored."""
+        if not view.returns.by_number or not view.returns.replacement_ids():
+            return False
+        return any(
+            job.key.step is Step.SYNC or (isinstance(response, ParcelStatus) and response.status == "delivered")
+            for job, response in inputs.responses
+        )
+
+    def prepare(self, part: Part) -> None:
+        order_id, inputs = next(iter(part.inputs.items()))
+        view = part.orders[order_id].view
+        if not self.needs_own_part(view, inputs):
+            return
+        replacements = read_replacements(self.store, view)
+        for replacement in replacements.values():
+            part.stock_streams |= at_all_warehouses(backordered_stock(replacement), self.warehouses)
+        part.linked = LinkedOrders(order_ids=list(replacements), requests=partial(_hold_requests, view, replacements))
 
 
 def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderView]:
@@ -32,8 +67,8 @@ def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderVie
     return found
 
 
-def hold_requests(
-    previous: OrderView, result: AdvanceResult, replacements: Mapping[str, OrderView], context: Context
+def _hold_requests(
+    previous: OrderView, replacements: Mapping[str, OrderView], result: AdvanceResult, context: Context
 ) -> list[AppendRequest]:
     """Return the requests to append after the result's own, if it records such a cause since `previous`.
 

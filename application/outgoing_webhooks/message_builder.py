@@ -8,7 +8,7 @@ from secrets import token_hex
 
 import msgspec
 
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.envelope import from_recorded

@@ -11,7 +11,7 @@ from datetime import datetime
 from math import inf
 from typing import Any
 
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain import fulfillment as parcels

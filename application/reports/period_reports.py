@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, get_args
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import read_histories
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.engine.stock_cache import EVENTS_PER_READ, STREAMS_PER_READ
 from orderwright.application.ports.store import RecordedEvent, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history

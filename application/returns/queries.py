@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from orderwright.application.engine.job_queue_repair import read_views
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.query_interface import ReadModels

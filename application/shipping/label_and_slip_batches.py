@@ -9,7 +9,7 @@ from functools import cache
 from typing import NamedTuple
 
 from orderwright.application.commands.stock_command import check_warehouse
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.settings.startup_settings import Settings

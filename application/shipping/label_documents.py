@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
 
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.shipping_labels import LabelFiles, form_key

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor, KeyStore
 from orderwright.application.ports.store import EventReader

@@ -26,9 +26,13 @@ from datetime import datetime
 import structlog
 
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.engine.batch_processor import BatchProcessor
+from orderwright.application.engine.batch_processor import BatchProcessor, PartResults
+from orderwright.application.engine.delay_email_dates import DelayEmailDates
 from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions, failure_disposition
+from orderwright.application.engine.replacement_order_holds import ReplacementHolds
+from orderwright.application.engine.required_stock import BundleStock
 from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry, RetryDecider, is_unexpected
+from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, Meta
 from orderwright.domain.errors import Poison, StoreUnavailable, Transient
 from orderwright.domain.process import process_stream
@@ -46,7 +50,6 @@ log = structlog.get_logger()
 MAX_CONFLICTS = 20
 MAX_DEAD_LETTER_CRASHES = 3
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
-Outcome = list[tuple[AdvanceResult, AppendResult]]
 
 
 class WorkerLoop:
@@ -56,7 +59,7 @@ class WorkerLoop:
         self.settings = settings
         self.counters = Counters()
         self.in_flight = ClaimedJobs()
-        self.batch = BatchProcessor(deps.store, settings.policy, settings.warehouses, deps.store.latest_restore)
+        self.batch = _batch_processor(deps, settings)
         self._deps = deps
         self._lease = deps.lease
         self._claims = Claims(deps, settings, self.in_flight, self.counters)
@@ -155,7 +158,7 @@ class WorkerLoop:
         except Exception as error:  # noqa: BLE001 - prefetching is optional
             log.info("failed to prefetch stock", reason=repr(error))
 
-    def _next_part(self, parts: Iterator[Outcome], inputs: dict[str, Inputs]) -> Outcome | None:
+    def _next_part(self, parts: Iterator[PartResults], inputs: dict[str, Inputs]) -> PartResults | None:
         """Commit and return the next part of the batch. `inputs` holds the inputs that are not committed yet."""
         try:
             return next(parts, None)
@@ -327,6 +330,24 @@ class WorkerLoop:
         self.in_flight.needs_resync, self._resynced_at = False, now
         if released:
             log.warning("released untracked jobs after a lost database response", runs=released)
+
+
+def _batch_processor(deps: Dependencies, settings: WorkerSettings) -> BatchProcessor:
+    store = deps.store
+    stock = StockCache(store.stock, store.now)
+    warehouse_ids = [warehouse.id for warehouse in settings.warehouses]
+    return BatchProcessor(
+        store=store,
+        policy=settings.policy,
+        warehouses=settings.warehouses,
+        latest_restore=store.latest_restore,
+        stock=stock,
+        features=(
+            DelayEmailDates(store, store.stock, settings.policy, warehouse_ids),
+            ReplacementHolds(store, warehouse_ids),
+            BundleStock(stock, warehouse_ids),  # last, because it extends the stock that the others add
+        ),
+    )
 
 
 def _crashes_on_load(inputs: Inputs) -> bool:

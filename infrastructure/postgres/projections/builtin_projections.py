@@ -9,7 +9,7 @@ from itertools import starmap
 from operator import attrgetter
 from typing import TypeVar, get_args
 
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES

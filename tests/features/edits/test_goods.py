@@ -10,7 +10,7 @@ from msgspec import structs
 
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
-from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.intake.accept import AlreadyKnown, Intake
 from orderwright.application.orders.business_rules import HoldRule
 from orderwright.application.orders.order_detail import order_events

@@ -3,7 +3,7 @@
 from msgspec import structs
 
 from orderwright.application.engine.append_requests import build_append_request
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.store import Meta
 from orderwright.domain import process
 

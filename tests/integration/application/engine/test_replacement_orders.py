@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.engine import batch_processor
+from orderwright.application.engine import replacement_order_holds
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.outside import DisputeState, PaymentState, PaymentStates, ReadPayments
 from orderwright.domain.process import Policy
@@ -24,7 +24,7 @@ def test_a_dispute_is_never_stored_without_the_hold(shop, monkeypatch, fault):
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     shop.handler.execute(c.ResolveParcel("o1", problem="damaged", resolution="replace"), actor="staff")
-    call, read, faults = shop.world.call, batch_processor.read_replacements, [fault]
+    call, read, faults = shop.world.call, replacement_order_holds.read_replacements, [fault]
 
     def report_dispute(request, **options):
         if not isinstance(request, ReadPayments):
@@ -48,7 +48,7 @@ def test_a_dispute_is_never_stored_without_the_hold(shop, monkeypatch, fault):
         return disputed
 
     monkeypatch.setattr(shop.world, "call", report_dispute)
-    monkeypatch.setattr(batch_processor, "read_replacements", read_then_fail)
+    monkeypatch.setattr(replacement_order_holds, "read_replacements", read_then_fail)
     shop.handler.execute(SyncPayment("o1"), actor="staff")
     drive(shop, is_disputed)
     assert not shop.store.dead_letters()

@@ -6,14 +6,8 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.engine.order_runner import (
-    AdvanceResult,
-    Inputs,
-    LoadedOrder,
-    RunnerOptions,
-    advance_order,
-    empty_view,
-)
+from orderwright.application.engine.loaded_order import LoadedOrder, empty_view
+from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions, advance_order
 from orderwright.application.engine.retry import RetryDecider, RetryPolicy, RetryTable
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
