@@ -1,16 +1,4 @@
-"""Data types for circuit breakers: states, thresholds, state machine events and the storage interface.
-
-Each external service has one circuit breaker, shared by all workers. The breaker is in one of four states:
-
-- Closed: workers call the service normally. Too many failures open the breaker.
-- Open: workers make no calls. The breaker becomes half-open after a timeout. The timeout grows each time the breaker
-  reopens.
-- Half-open: workers make a few trial calls. If the calls succeed, the breaker enters the recovering state. If the calls
-  fail, the breaker reopens.
-- Recovering: workers process the backlog of jobs at a limited rate. The breaker closes when the backlog is empty.
-
-An operator can force a breaker open or closed, either for a fixed time or indefinitely.
-"""
+"""Data types for circuit breakers: states, thresholds, state machine events and the storage interface."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,8 +1,5 @@
 """Circuit breakers that all worker processes share through the database.
 
-Each breaker is one database row. Workers cache the row and use optimistic locking to update it. While a breaker is
-closed (calls are allowed), a worker checks its cached copy before each call and does not query the database.
-
 If the database is unavailable, each worker records state changes only in its cache. When the database is available
 again, the worker reloads the rows. If the worker opened a breaker in the meantime, the worker then saves that change. If
 the worker writes a row before it has reloaded, it adds the unsaved transitions to the history.

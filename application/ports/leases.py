@@ -1,16 +1,4 @@
-"""Interface for leases: time-limited exclusive ownership of a named resource, with fencing tokens.
-
-A lease becomes free when its owner releases it, when it expires according to the lease store's clock, or when its owner
-is known to be dead. Each acquisition gets a higher fencing token (`epoch`); tokens are never reused.
-
-Holding a lease is not enough for safety, because the lease can expire just before the owner writes. Each protected
-database write therefore verifies the fencing token in the same transaction as the write. After this check, no other
-process can acquire the lease until the transaction ends.
-
-Resources outside the database cannot verify fencing tokens. To protect such a resource, acquire the lease with
-`outside=True`. Other processes must then wait for the lease to expire even if its owner appears dead. The owner must
-stop using the resource before the lease expires.
-"""
+"""Interface for storing leases. `application.leases` describes the guarantees that a store must provide."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,9 +1,6 @@
 """Track in memory the jobs that a worker has claimed and not yet finished.
 
 This module also keeps a queue of pending work for each order: jobs to start and service responses to process.
-
-This module tracks every job that the worker is executing. The database may list additional jobs as claimed by the
-worker. The worker is not executing those jobs, so it can safely return them to the database's job queue.
 """
 
 from collections import Counter

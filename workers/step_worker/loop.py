@@ -3,21 +3,6 @@
 The loop starts no threads. When it waits for messages, the caller sets the timeout. The caller also supplies the clock,
 the random numbers and the access to external services. Tests can therefore run the loop in a single-threaded
 simulation.
-
-The loop handles failures as follows:
-
-- If the database is unavailable, the loop keeps its queued work and clears its cache. It then raises
-  `StoreUnavailable`, so that the caller retries.
-- If another process has changed an order concurrently, the loop reloads the order and runs the business rules again.
-  The number of attempts is limited.
-- If another worker has taken over a job, the loop returns its other jobs for the same order to the job queue.
-- If the worker's lease (its time-limited claim on its jobs) has expired, the loop discards all in-memory state and
-  reloads from the database.
-- If loading or processing an order raises an exception or crashes the worker, the loop retries that order's jobs or
-  moves them to the dead-letter queue. Other orders are not affected.
-- If a database response is lost, the worker may have claimed jobs without knowing it. The loop therefore finds jobs
-  that the worker has claimed but is not executing, and returns them to the job queue. This cleanup also runs
-  periodically.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

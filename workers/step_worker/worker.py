@@ -1,7 +1,5 @@
 """Starts a step worker's threads, monitors them and shuts them down gracefully.
 
-One thread runs the main loop. The other threads send messages to the loop through an in-memory queue.
-
 A watchdog ends the process if a thread dies or the main loop is stuck. Without the watchdog, the broken worker would
 keep renewing its claim on jobs that it cannot finish. The watchdog also ends the process if a shutdown exceeds the
 grace period, for example because the database hangs. After the process exits, other workers take over its jobs.

@@ -1,8 +1,5 @@
 """Keeps the read models in PostgreSQL up to date by applying new events in batches.
 
-A checkpoint records the last event applied to a read model. The projector saves the changed rows and the checkpoint in
-one transaction, so a crash never causes it to skip an event or apply one twice.
-
 A read model can be split into partitions that advance through the event log independently. The projector first updates
 the partitions that lag behind the others. Once all partitions are at the same event, it reads each new batch only once
 and applies the batch to all of them.

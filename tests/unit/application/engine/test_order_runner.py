@@ -156,6 +156,20 @@ def test_a_job_that_is_obsolete_only_during_a_cancellation_is_requeued() -> None
     assert names(advance(result.order.view, run(Step.CANCEL, EDIT))) == ["EditRefused", "OrderClosed"]
 
 
+def test_an_obsolete_job_that_becomes_required_runs_under_its_own_claim() -> None:
+    view = views.authorized(placed=an_order(CUPS))
+    label = run(Step.LABEL, 1)
+    result = advance(view, label, run(Step.ALLOCATE), stock={"cup": 9})
+    assert [call.job for call in result.calls] == [label]
+    assert carried(result) == []
+
+
+def test_a_job_that_was_claimed_twice_starts_once() -> None:
+    latest = run(Step.RISK)._replace(epoch=8)
+    result = advance(PLACED, run(Step.RISK), latest)
+    assert [call.job for call in result.calls] == [latest]
+
+
 def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event() -> None:
     result = advance(empty_view("o1"), run(Step.LABEL, 1))
     assert (states(result), names(result)) == (["dead"], [])
