@@ -138,4 +138,4 @@ clean: ## remove .venv, caches and builds (never data)
 
 .PHONY: venv-run venv-dev
 venv-run venv-dev: venv-%:
-	@tools/venv.sh $*
+	@bash tools/venv.sh $* # some ZIP tools drop the permission to execute

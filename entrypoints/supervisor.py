@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
+import orderwright
 from orderwright.application.concurrency.backoff import Backoff
 
 POLL_INTERVAL_S = 0.2
@@ -193,5 +194,5 @@ def _terminate(processes: Sequence[subprocess.Popen[bytes]], deadline: float) ->
 
 def _import_path() -> str:
     """Return a PYTHONPATH that includes this package, because children run with `-P` (no current directory)."""
-    root = str(Path(__file__).absolute().parents[2])
+    root = str(Path(orderwright.__file__).absolute().parents[1])
     return os.pathsep.join(filter(None, (root, os.environ.get("PYTHONPATH"))))

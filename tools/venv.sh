@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Creates or updates .venv from the lock files, for `run` (runtime dependencies) or `dev` (plus test and lint tools).
-# Does nothing unless pyproject.toml or a lock file has changed.
+# Does nothing unless pyproject.toml, a lock file or the import hook for former names has changed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 goal=${1:-run}
@@ -9,7 +9,7 @@ stamp=$venv/.made-for-$goal
 
 fail() { printf 'orderwright: %s\n' "$1" >&2; exit 1; }
 
-checksum() { cat pyproject.toml requirements/*.lock | cksum; }
+checksum() { cat pyproject.toml requirements/*.lock src/*former_names.* | cksum; }
 
 is_current() { [ -f "$stamp" ] && [ "$(cat "$stamp")" = "$(checksum)" ] && "$venv/bin/python" -c '' 2>/dev/null; }
 

@@ -4,7 +4,7 @@
 waits for the broker to confirm them. Each consumer receives messages in its own thread.
 """
 
-from pathlib import Path
+import sys
 
 # Import paths of earlier releases resolve to the aliases in `former_names`.
-__path__.append(str(Path(__path__[0]).parents[1] / "former_names/infrastructure/messaging"))
+__path__.append(f"{sys.modules['orderwright'].__path__[0]}/former_names/infrastructure/messaging")

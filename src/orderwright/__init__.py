@@ -9,6 +9,12 @@
 Exports are loaded on first use, so importing this package is fast.
 """
 
+import os as _os
+
+# In a source tree without symbolic links, the layers exist only in the top-level directory.
+if not _os.path.isdir(f"{__path__[0]}/domain"):  # noqa: PTH112 - pathlib is slow to import
+    __path__.append(_os.path.normpath(f"{__path__[0]}/../.."))
+
 # Type checkers treat this name as true. Defining it here avoids the cost of importing `typing`.
 TYPE_CHECKING = False
 

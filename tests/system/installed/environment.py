@@ -5,10 +5,13 @@ import subprocess
 import sys
 import sysconfig
 import venv
+import zipfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
+
+LAYERS = ("application", "domain", "entrypoints", "infrastructure", "migrations", "workers")
 
 
 class Environment:
@@ -22,8 +25,11 @@ class Environment:
         self._python = str(self._root / "bin" / "python")
 
     def install(self, package: str | Path) -> None:
-        """Install a package offline, without its dependencies."""
-        self._pip("install", "--no-deps", "--no-index", str(package))
+        """Install a package offline, without its dependencies. The test environment provides the build backend."""
+        options = ["--no-deps", "--no-index", "--no-build-isolation"]
+        if find_spec("pip"):
+            options.append("--ignore-installed")  # pip also sees the test environment's Orderwright
+        self._pip("install", *options, str(package), variables=_variables(_test_site_packages()))
 
     def uninstall(self, name: str) -> None:
         self._pip("uninstall", *([] if find_spec("pip") is None else ["--yes"]), name)
@@ -52,10 +58,11 @@ class Environment:
             finally:
                 process.terminate()
 
-    def _pip(self, command: str, *arguments: str) -> None:
+    def _pip(self, command: str, *arguments: str, variables: Mapping[str, str] | None = None) -> None:
         pip = [sys.executable, "-m", "pip", "--python", self._python, "--disable-pip-version-check", command]
         uv = ["uv", "pip", command, "--python", self._python]
-        subprocess.run([*(uv if find_spec("pip") is None else pip), "--quiet", *arguments], check=True, timeout=120)
+        installer = uv if find_spec("pip") is None else pip
+        subprocess.run([*installer, "--quiet", *arguments], env=variables, check=True, timeout=120)
 
 
 def write(folder: Path, files: Mapping[str, str]) -> Path:
@@ -66,14 +73,20 @@ def write(folder: Path, files: Mapping[str, str]) -> Path:
     return folder
 
 
+def packaged_files(wheel: Path) -> dict[str, int]:
+    """Return the checksum of each file of a wheel, except its metadata."""
+    with zipfile.ZipFile(wheel) as archive:
+        return {file.filename: file.CRC for file in archive.infolist() if ".dist-info/" not in file.filename}
+
+
+def without_settings() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if not name.startswith(("ORDERWRIGHT_", "DATABASE_URL"))}
+
+
 def _variables(*import_path: str) -> dict[str, str]:
-    return {**_without_settings(os.environ), "PYTHONPATH": os.pathsep.join(import_path), "COLUMNS": "200"}
+    return {**without_settings(), "PYTHONPATH": os.pathsep.join(import_path), "COLUMNS": "200"}
 
 
 def _test_site_packages() -> str:
     """Return the test environment's site-packages. On PYTHONPATH it does not expose the editable install."""
     return sysconfig.get_path("purelib")
-
-
-def _without_settings(environment: Mapping[str, str]) -> dict[str, str]:
-    return {name: value for name, value in environment.items() if not name.startswith(("ORDERWRIGHT_", "DATABASE_URL"))}

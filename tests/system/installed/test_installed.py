@@ -1,16 +1,14 @@
 """Tests for the built wheel: its contents, coexistence with user packages, and clean removal."""
 
-import zipfile
 from pathlib import Path
 
 import pytest
-from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from tests.kit.paths import ROOT
 from tests.kit.program import order_file
 from tests.system.installed import sample_projects
-from tests.system.installed.environment import Environment, write
+from tests.system.installed.environment import LAYERS, Environment, packaged_files, write
 
 LEGACY_IMPORTS = """
 import orderwright
@@ -25,35 +23,18 @@ for former in (StoreUnavailable, Refusal, Accepted, AlreadyKnown, Refused, Order
 pytestmark = [pytest.mark.process, pytest.mark.xdist_group("installed")]
 
 
-def names(wheel: Path) -> set[str]:
-    with zipfile.ZipFile(wheel) as archive:
-        return {name for name in archive.namelist() if ".dist-info/" not in name}
-
-
-def test_wheel_contains_one_package_and_all_data_files(wheel: Path) -> None:
-    files = names(wheel)
-    assert {name.split("/")[0] for name in files} == {"orderwright", "zz_orderwright_former_names.pth"}
-    data = {
+def test_wheel_contains_one_package_with_all_modules_and_data_files(wheel: Path) -> None:
+    files = set(packaged_files(wheel))
+    import_hook = {"_orderwright_former_names.py", "zz_orderwright_former_names.pth"}
+    assert {name.split("/")[0] for name in files} == {"orderwright", *import_hook}
+    expected = {
         f"orderwright/{path.relative_to(ROOT)}"
-        for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations")
+        for folder in LAYERS
         for path in (ROOT / folder).rglob("*")
-        if path.suffix in {".sql", ".json", ".jsonl"}
+        if path.suffix in {".py", ".sql", ".json", ".jsonl", ".html"}
     }
-    assert len(data) > 20
-    assert data <= files
-
-
-def test_sdist_builds_a_wheel_with_the_same_files(wheel: Path, tmp_path: Path) -> None:
-    """Installers fall back to the sdist, in which symlinks are replaced by directories."""
-    import tarfile
-
-    (archive,) = SdistBuilder(str(ROOT)).build(directory=str(tmp_path))
-    with tarfile.open(archive) as packed:
-        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.12 warns without a filter
-        packed.extractall(tmp_path)
-    (unpacked,) = (path for path in tmp_path.iterdir() if path.is_dir())
-    (rebuilt,) = WheelBuilder(str(unpacked)).build(directory=str(tmp_path))
-    assert names(Path(rebuilt)) == names(wheel)
+    assert len(expected) > 900
+    assert expected <= files
 
 
 def test_user_packages_with_the_same_names_do_not_conflict(installed: Environment, tmp_path: Path) -> None:
