@@ -30,7 +30,8 @@ from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.relay import Relay, RelayAssigner
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
-from orderwright.workers.step_worker.process import UnknownOrderHandler, WorkerProcess
+from orderwright.workers.step_worker.process import WorkerProcess
+from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:

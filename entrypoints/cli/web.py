@@ -57,7 +57,7 @@ def web(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks, metrics or the customer's page."""
     require_web_extra()
-    from orderwright.entrypoints.web import web_process
+    from orderwright.entrypoints.web import process_group, web_process
     from orderwright.entrypoints.web.server import Address
 
     available = {canonical_name(name): name for name in web_process.MOUNT_FACTORIES}
@@ -68,7 +68,7 @@ def web(  # noqa: PLR0913 - one parameter per option
     names = [available[name] for name in requested]
     if child:
         address = Address(host=host, port=port, descriptor=child[1])
-        key = os.environ[web_process.STARTUP_KEY_VARIABLE]
+        key = os.environ[process_group.STARTUP_KEY_VARIABLE]
     else:
         address = Address(host=host, port=port, port_file=port_file)
         key = secrets.token_urlsafe(16)
@@ -82,7 +82,7 @@ def web(  # noqa: PLR0913 - one parameter per option
         print_addresses(cli, process, names, host=host)
         if workers == 1:
             return process
-        return web_process.WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
+        return process_group.WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
 
     return serve(cli, "web", create_process, child=child[0] if child else 0)
 

@@ -1,20 +1,14 @@
 """The web server process, which serves the HTTP API, the dashboard, incoming webhooks, metrics or the customer's page.
 
 The `--serve` option selects which of these parts the process loads and serves.
-
-With `--workers N`, further server processes accept connections on the first process's socket. The first process serves
-requests itself, restarts the others if they exit, and stops them with itself.
 """
 
-import os
-import sys
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from threading import Event, Thread
 from typing import NamedTuple, Protocol
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-import structlog
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Request, Response
 
@@ -24,19 +18,14 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.supervisor import Child, Supervisor
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Server
-
-log = structlog.get_logger()
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
 INTERVAL_S = 0.5
 TIMEOUT_S = 3.0
-STARTUP_KEY_VARIABLE = "ORDERWRIGHT_INHERITED_STARTUP_KEY"
-EXIT_S = 3.0  # for a child to exit after its requests have finished
 
 
 class DatabaseCheck:
@@ -198,39 +187,6 @@ def build_web_process(
         database=database,
         are_roles_ready=are_roles_ready,
     )
-
-
-class WebProcessGroup:
-    """Runs `first` and `size - 1` copies of this command. All accept the dashboard's `startup_key`."""
-
-    def __init__(self, first: WebProcess, size: int, *, startup_key: str, grace_s: float) -> None:
-        self._first, self._size, self._socket = first, size, first.share_socket()
-        environment = {**os.environ, STARTUP_KEY_VARIABLE: startup_key}
-        self._children = Supervisor(environment, notify=log.warning, grace_s=grace_s + EXIT_S)
-        self._children_finished = False
-        self._closing = Thread(target=self._close_children, name="web-children", daemon=True)
-
-    def run(self) -> bool:
-        for number in range(2, self._size + 1):
-            arguments = [*sys.argv[1:], "--child", str(number), str(self._socket)]
-            self._children.start(Child(name=f"web-{number}", arguments=arguments, descriptors=[self._socket]))
-        self._closing.start()
-        try:
-            finished = self._first.run()
-        finally:
-            self.stop()
-            self._closing.join()
-        return finished and self._children_finished
-
-    def stop(self) -> None:
-        self._first.stop()
-
-    def _close_children(self) -> None:
-        """Drain the children together with the first process. New connections fail once all have closed the socket."""
-        self._first.stopping.wait()
-        self._children.stop_restarting()
-        os.close(self._socket)
-        self._children_finished = self._children.close()
 
 
 def _api(runtime: Runtime) -> Mount:

@@ -12,7 +12,8 @@ from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.orders.business_rules import _rule_order
 from orderwright.application.outgoing_webhooks.events.base import payload_lines
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import return_rows, shipment_rows
+from orderwright.application.reports.returns import return_rows
+from orderwright.application.reports.shipments import shipment_rows
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
 from orderwright.domain.values import Units

@@ -13,7 +13,8 @@ from orderwright.application.outgoing_webhooks.event_types import matching_types
 from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
 from orderwright.application.privacy.export import Export
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import return_rows, shipment_rows
+from orderwright.application.reports.returns import return_rows
+from orderwright.application.reports.shipments import shipment_rows
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain.outside import PaymentCaptured
 from orderwright.domain.process.core.context import Context

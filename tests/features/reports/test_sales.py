@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.reports.payments import payment_rows
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import payment_rows
 from orderwright.application.reports.sales import sales_rows
 from orderwright.domain.order.editing import NewLine, Swap
 from tests.kit.payments.scenario import run

@@ -13,7 +13,8 @@ from orderwright.application.feed.reader import read_pages
 from orderwright.application.ports.event_feed import EventFilter
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import REPORTS, StockMovementRow
+from orderwright.application.reports.period_reports import REPORTS
+from orderwright.application.reports.stock import StockMovementRow
 from orderwright.application.settings.loader import load
 from orderwright.domain import stock
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
@@ -87,7 +88,7 @@ def save_snapshots(store, log):
 
 
 def test_reports_equal_a_full_scan_without_a_projector(runtime, shop, database, monkeypatch):
-    monkeypatch.setattr("orderwright.application.reports.period_reports.EVENTS_PER_READ", 7)
+    monkeypatch.setattr("orderwright.application.reports.stock.EVENTS_PER_READ", 7)
     for sku in ("cup", "jug", "pot"):
         for command in (
             c.ReceiveStock("north", sku, 9, delivery="po"),

@@ -8,7 +8,7 @@ import pytest
 from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
-from orderwright.workers.step_worker.process import UnknownOrderHandler
+from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.waiting import await_that
 

@@ -5,8 +5,8 @@ from datetime import UTC, date
 import pytest
 
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
+from orderwright.application.reports.payments import payment_rows
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import payment_rows
 from tests.kit.payments.scenario import run
 from tests.kit.reports import sales
 

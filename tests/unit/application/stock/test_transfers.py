@@ -10,7 +10,7 @@ from orderwright import commands as c
 from orderwright.application.commands.stock_command import StockBatch
 from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import stock_rows
+from orderwright.application.reports.stock import stock_rows
 from orderwright.application.stock.incoming_stock import outstanding_deliveries
 from orderwright.application.stock.transfer_history import TransferHistory
 from orderwright.domain.errors import CommandRefused, NotFound
