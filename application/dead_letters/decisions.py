@@ -8,7 +8,6 @@ import ast
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from functools import partial
 from typing import Any
 from uuid import uuid4
 
@@ -23,7 +22,13 @@ from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import process as processes
-from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
+from orderwright.domain.dead_letter_events import (
+    DeadLetterEvent,
+    MessageDiscarded,
+    MessageEdited,
+    MessageRestored,
+    MessageRetried,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
@@ -245,27 +250,30 @@ class MessagePlanner:
             message = messages.to_outbound(self.record)
         except CommandRefused as error:
             return Plan(rejection=error.reason)
-        request = self._append_request("retry", partial(MessageRetried, queue=message.queue))
+        event = MessageRetried(queue=message.queue, by=self.operator.by, note=self.operator.reason, at=self.context.now)
+        request = self._append_request("retry", event)
         return Plan(request=request, state=DeadLetterState.RETRIED, message=message, summary=f"sent to {message.queue}")
 
     def discard(self) -> Plan:
         """Plan to discard the dead letter."""
-        request = self._append_request("discard", MessageDiscarded)
+        event = MessageDiscarded(by=self.operator.by, note=self.operator.reason, at=self.context.now)
+        request = self._append_request("discard", event)
         return Plan(request=request, state=DeadLetterState.DISCARDED, summary="discarded; undo with `dlq restore`")
 
     def restore(self) -> Plan:
         """Plan to reopen the discarded dead letter."""
-        request = self._append_request("restore", MessageRestored)
+        event = MessageRestored(by=self.operator.by, note=self.operator.reason, at=self.context.now)
+        request = self._append_request("restore", event)
         return Plan(request=request, state=DeadLetterState.OPEN, summary="reopened")
 
     def edit_request(self, copy: int) -> AppendRequest:
         """Build the append request that marks the original as replaced by its edited copy."""
-        return self._append_request("edit", partial(MessageEdited, copy=copy))
+        event = MessageEdited(copy=copy, by=self.operator.by, note=self.operator.reason, at=self.context.now)
+        return self._append_request("edit", event)
 
-    def _append_request(self, action: str, make_event: Callable[..., object]) -> AppendRequest:
+    def _append_request(self, action: str, event: DeadLetterEvent) -> AppendRequest:
         """Build a request that appends one event to the dead letter's stream."""
         stream = dead_letter_stream(self.record.id)
-        event = make_event(by=self.operator.by, note=self.operator.reason, at=self.context.now)
         return AppendRequest(
             lock=stream,
             expected={stream: self.context.versions.get(stream, 0)},

@@ -3,7 +3,7 @@
 import platform
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Protocol
+from typing import Protocol, assert_never
 
 from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize, summarize_migrations
 from orderwright.application.doctor.findings import Finding
@@ -138,16 +138,21 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
 
 
 def _pooler(status: health_queries.PoolerStatus) -> Iterator[Finding]:
-    if status == "in the way":
-        why = (
-            "all connections go through a pooler. As a result, migrations and event replays cannot run, and "
-            "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
-            "until its lease expires"
-        )
-        fix = "set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
-        yield Finding.warn("pooler", why, fix=fix)
-    elif status == "passed by":
-        yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
+    match status:
+        case "in the way":
+            why = (
+                "all connections go through a pooler. As a result, migrations and event replays cannot run, and "
+                "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
+                "until its lease expires"
+            )
+            fix = "set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
+            yield Finding.warn("pooler", why, fix=fix)
+        case "passed by":
+            yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
+        case "none":
+            pass
+        case _:
+            assert_never(status)
 
 
 def migrations(pending: Sequence[str], diagnosis: health_queries.ServerDiagnosis) -> Iterator[Finding]:

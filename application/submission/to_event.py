@@ -182,5 +182,14 @@ def _person(order: OrderSubmission) -> Person:
 
 
 def to_address(address: ShipTo) -> Address:
-    """Convert a submitted address to the domain type, which has the same fields."""
-    return Address(**vars(address))
+    """Convert a submitted address to the domain type."""
+    return Address(
+        name=address.name,
+        street=address.street,
+        city=address.city,
+        country=address.country,
+        region=address.region,
+        postal_code=address.postal_code,
+        company=address.company,
+        street2=address.street2,
+    )

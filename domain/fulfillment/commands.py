@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
@@ -67,7 +67,17 @@ class Create(TimedCommand, frozen=True, kw_only=True):
             return []
         if not self.units:
             raise CommandRefused("a parcel needs at least one unit", field="units")
-        created = events.FulfillmentCreated(**asdict(self))
+        created = events.FulfillmentCreated(
+            at=self.at,
+            fulfillment_id=self.fulfillment_id,
+            order_id=self.order_id,
+            warehouse=self.warehouse,
+            units=self.units,
+            sender=self.sender,
+            own_service=self.own_service,
+            buys_label=self.buys_label,
+            untracked=self.untracked,
+        )
         if self.warehouse:
             return [created]
         handed_over = events.HandedOver(key=f"{self.fulfillment_id}:digital", scan_id="", at=self.at)
@@ -98,7 +108,7 @@ class ReportShortPick(TimedCommand, frozen=True, kw_only=True):
         require_changeable(parcel)
         if parcel.open:
             raise CommandRefused(_WAITING_FOR_CARRIER)
-        missing = events.ShortPicked(**asdict(self))
+        missing = events.ShortPicked(at=self.at, units=self.units, cause=self.cause, by=self.by, intact=self.intact)
         remaining = subtract_units(parcel.units, self.units)
         if remaining:
             return [missing]
@@ -224,7 +234,19 @@ class RecordLabel(TimedCommand, frozen=True, kw_only=True):
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open != "label":
             return []
-        return [events.LabelPurchased(key=parcel.open_key, **asdict(self))]
+        return [
+            events.LabelPurchased(
+                key=parcel.open_key,
+                at=self.at,
+                tracking=self.tracking,
+                carrier=self.carrier,
+                cost=self.cost,
+                followed=self.followed,
+                tracking_url=self.tracking_url,
+                voidable=self.voidable,
+                paper_forms=self.paper_forms,
+            )
+        ]
 
 
 class RecordLabelRefused(TimedCommand, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from orderwright.domain.bundles import require_whole
 from orderwright.domain.decider import Decider
@@ -165,7 +165,16 @@ class ReduceAssignment(OrderCommand, frozen=True, kw_only=True):
 
     def decide(self, order: Order) -> Events:
         ships_complete = order.placed is not None and order.placed.policy is events.ShippingPolicy.COMPLETE
-        return [events.AssignmentReduced(**asdict(self), delays_parcels=ships_complete)]
+        return [
+            events.AssignmentReduced(
+                fulfillment_id=self.fulfillment_id,
+                units=self.units,
+                at=self.at,
+                excludes=self.excludes,
+                waits_at=self.waits_at,
+                delays_parcels=ships_complete,
+            )
+        ]
 
 
 class ExtendAssignment(OrderCommand, frozen=True, kw_only=True):
@@ -239,7 +248,11 @@ class PlaceHold(OrderCommand, frozen=True, kw_only=True):
             return []
         if self.until is not None and self.until <= self.at:
             raise CommandRefused("the hold's expiry time must not be in the past", field="until")
-        return [events.HoldPlaced(**asdict(self))]
+        return [
+            events.HoldPlaced(
+                reason=self.reason, note=self.note, by=self.by, at=self.at, until=self.until, name=self.name
+            )
+        ]
 
 
 class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
@@ -384,7 +397,16 @@ class CancelOpenLines(OrderCommand, frozen=True, kw_only=True):
             selection = Selection(units=open_units(order, self.handed_over), stood_down=parcels)
         if not selection.units:
             return [_too_late_event(order.cancelling, "carrier", self.at)]
-        return [events.LinesCancelled(**asdict(selection), reason=order.cancelling, at=self.at)]
+        return [
+            events.LinesCancelled(
+                units=selection.units,
+                stood_down=selection.stood_down,
+                reduced=selection.reduced,
+                backorders=selection.backorders,
+                reason=order.cancelling,
+                at=self.at,
+            )
+        ]
 
 
 def _too_many_units_message(placed: events.OrderPlaced, line: int, cancellable: int) -> str:

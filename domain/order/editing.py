@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import TypeVar
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.errors import CommandRefused
@@ -94,7 +94,20 @@ def changed_lines(
         added.append(swapped)
         removed[line.number] += quantity
     first = max(lines) + len(added) + 1
-    added += [OrderLine(number=number, edit=edit_number, **asdict(line)) for number, line in enumerate(add, first)]
+    added += [
+        OrderLine(
+            number=number,
+            edit=edit_number,
+            sku=line.sku,
+            quantity=line.quantity,
+            amount=line.amount,
+            name=line.name,
+            tax=line.tax,
+            weight_g=line.weight_g,
+            line_id=line.line_id,
+        )
+        for number, line in enumerate(add, first)
+    ]
     is_digital_order = all(line.digital for line in lines.values())
     if is_digital_order and any(not line.digital for line in added):
         raise CommandRefused(
@@ -182,7 +195,10 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
         price_after = line.amount * (kept - removed[line.number]) // line.quantity
         total -= price_before - price_after
     return OrderEdited(
-        **asdict(selection),
+        units=selection.units,
+        stood_down=selection.stood_down,
+        reduced=selection.reduced,
+        backorders=selection.backorders,
         number=edit.number,
         lines=edit.lines,
         bundles=edit.bundles,

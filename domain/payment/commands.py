@@ -12,7 +12,6 @@ from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
-from msgspec.structs import asdict
 
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
@@ -82,7 +81,18 @@ class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
         is_prepaid = self.taken and operation.is_covered_by(self.amount)  # the excess of a prepayment is refunded
         if not is_prepaid:
             operation.insist_on(self.amount, "authorized")
-        return [events.Authorized(key=operation.key, **asdict(self))]
+        return [
+            events.Authorized(
+                key=operation.key,
+                at=self.at,
+                reference=self.reference,
+                amount=self.amount,
+                expires_at=self.expires_at,
+                one_capture=self.one_capture,
+                one_use=self.one_use,
+                taken=self.taken,
+            )
+        ]
 
 
 class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):

@@ -6,7 +6,7 @@ approved refunds never exceed the captured amount, so repeated or concurrent req
 
 from collections import Counter
 
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import commands, events, failed_refunds
@@ -114,7 +114,16 @@ class RecordRefunded(commands.PaymentCommand, frozen=True, kw_only=True):
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
         operation.insist_on(self.amount, "refunded")
-        return [events.Refunded(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
+        return [
+            events.Refunded(
+                key=operation.key,
+                number=number,
+                fulfillment_id=parcel,
+                at=self.at,
+                reference=self.reference,
+                amount=self.amount,
+            )
+        ]
 
 
 class RecordRefundPending(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -127,7 +136,11 @@ class RecordRefundPending(commands.PaymentCommand, frozen=True, kw_only=True):
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
-        return [events.RefundPending(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
+        return [
+            events.RefundPending(
+                key=operation.key, number=number, fulfillment_id=parcel, at=self.at, reference=self.reference
+            )
+        ]
 
 
 class RecordRefundRefused(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -138,7 +151,9 @@ class RecordRefundRefused(commands.PaymentCommand, frozen=True, kw_only=True):
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
-        return [events.RefundRefused(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
+        return [
+            events.RefundRefused(key=operation.key, number=number, fulfillment_id=parcel, at=self.at, code=self.code)
+        ]
 
 
 class RecordBounced(commands.PaymentCommand, frozen=True, kw_only=True):

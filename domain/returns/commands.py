@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from msgspec import Struct
-from msgspec.structs import asdict
 
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
@@ -105,7 +104,7 @@ class RequestLabel(ReturnCommand, frozen=True, kw_only=True):
             raise _wrong_status(item, "get a label")
         if item.label.requested and not item.label.error:
             return []
-        return [events.ReturnLabelRequested(**asdict(self))]
+        return [events.ReturnLabelRequested(number=self.number, by=self.by, at=self.at)]
 
 
 class Receive(ReturnCommand, frozen=True, kw_only=True):
@@ -136,7 +135,18 @@ class Receive(ReturnCommand, frozen=True, kw_only=True):
                     f"unit(s) of line {line}; create another return for the extra units",
                     field="lines",
                 )
-        return [events.ReturnReceived(**asdict(self), after_settlement=item.settlement is not None)]
+        return [
+            events.ReturnReceived(
+                number=self.number,
+                restocked=self.restocked,
+                written_off=self.written_off,
+                warehouse=self.warehouse,
+                by=self.by,
+                note=self.note,
+                at=self.at,
+                after_settlement=item.settlement is not None,
+            )
+        ]
 
 
 class Settle(ReturnCommand, frozen=True, kw_only=True):

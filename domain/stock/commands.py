@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import date, datetime
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock.events import (
@@ -81,7 +81,16 @@ class Backorder(StockCommand, frozen=True, kw_only=True):
     def decide(self, stock: Stock) -> Sequence[StockEvent]:
         if stock.backorders.get(self.order_id) == self.quantity and stock.claim_of(self.order_id) == self.claim:
             return []
-        return [StockBackordered(order_id=self.order_id, quantity=self.quantity, **asdict(self.claim))]
+        return [
+            StockBackordered(
+                order_id=self.order_id,
+                quantity=self.quantity,
+                since=self.claim.since,
+                reserved=self.claim.reserved,
+                only_at=self.claim.only_at,
+                bundle=self.claim.bundle,
+            )
+        ]
 
 
 class Leave(StockCommand, frozen=True, kw_only=True):
@@ -136,7 +145,7 @@ class Adjust(StockCommand, frozen=True, kw_only=True):
                 f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
                 field="quantity",
             )
-        return [StockAdjusted(**asdict(self))]
+        return [StockAdjusted(quantity=self.quantity, reason=self.reason, by=self.by, at=self.at)]
 
 
 class Expect(StockCommand, frozen=True, kw_only=True):
@@ -174,7 +183,17 @@ class Expect(StockCommand, frozen=True, kw_only=True):
             return []
         if not (after.expected_on or after.origin):
             raise CommandRefused(f"delivery {self.delivery} is new, so it needs a date", field="date")
-        return [StockExpected(delivery=self.delivery, by=self.by, at=self.at, **asdict(after))]
+        return [
+            StockExpected(
+                delivery=self.delivery,
+                by=self.by,
+                at=self.at,
+                quantity=after.quantity,
+                outstanding=after.outstanding,
+                expected_on=after.expected_on,
+                origin=after.origin,
+            )
+        ]
 
 
 class TransferOut(StockCommand, frozen=True, kw_only=True):
@@ -194,7 +213,11 @@ class TransferOut(StockCommand, frozen=True, kw_only=True):
                 "needed for orders",
                 field="quantity",
             )
-        return [StockTransferred(**asdict(self))]
+        return [
+            StockTransferred(
+                quantity=self.quantity, delivery=self.delivery, destination=self.destination, by=self.by, at=self.at
+            )
+        ]
 
 
 class Record(StockCommand, frozen=True, kw_only=True):

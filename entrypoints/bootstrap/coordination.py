@@ -228,7 +228,7 @@ class BreakerFactory:
             limits,
             process=default_name("cli"),
             # The event store is opened lazily, because this is rarely needed.
-            exclude_outage_time=lambda *outage: self._storage.store().exclude_outage_time(*outage),
+            exclude_outage_time=lambda steps, start, end: self._storage.store().exclude_outage_time(steps, start, end),
             named=chain(self._named_dependencies(), self._custom_step_dependencies()),
         )
 

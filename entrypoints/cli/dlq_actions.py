@@ -91,24 +91,36 @@ class BulkOptions:
         return shlex.join(arguments)
 
 
+@dataclass(frozen=True, slots=True)
+class _Action:
+    """A decision that applies to many dead letters. The command uses `verb` only in its output."""
+
+    verb: str
+    apply: Callable[["DeadLetterManager", Sequence[int], "Operator"], "list[Outcome]"]
+    selects_discarded: bool = False
+
+
 @command(app, "retry", data=True)
 def retry(cli: Cli, options: BulkOptions) -> int:
     """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
     if options.dry_run:
         return _preview_retry(cli, options)
-    return _apply_action(cli, "retry", options)
+    action = _Action("retry", lambda manager, ids, operator: manager.retry(ids, operator))
+    return _apply_action(cli, action, options)
 
 
 @command(app, "discard", data=True)
 def discard(cli: Cli, options: BulkOptions) -> int:
     """Mark dead letters as discarded. They are retained, and `dlq restore` reopens them."""
-    return _apply_action(cli, "discard", options)
+    action = _Action("discard", lambda manager, ids, operator: manager.discard(ids, operator))
+    return _apply_action(cli, action, options)
 
 
 @command(app, "restore", data=True)
 def restore(cli: Cli, options: BulkOptions) -> int:
     """Reopen discarded dead letters."""
-    return _apply_action(cli, "restore", options)
+    action = _Action("restore", lambda manager, ids, operator: manager.restore(ids, operator), selects_discarded=True)
+    return _apply_action(cli, action, options)
 
 
 @command(app, "resolve")
@@ -200,20 +212,20 @@ def parse_rate(rate: str | None) -> float | None:
     return value
 
 
-def _apply_action(cli: Cli, verb: str, options: BulkOptions) -> int:
+def _apply_action(cli: Cli, action: _Action, options: BulkOptions) -> int:
     """Apply or preview an action on the selected dead letters, and return the exit code."""
     from orderwright.application.dead_letters import Redrive
 
     if options.dry_run:
-        return _preview(cli, verb, options)
+        return _preview(cli, action, options)
     operator = current_operator(cli, options.reason)
     if not options.all_matching:
         if options.limit or options.rate:
             raise Usage("--limit and --rate require --all-matching")
         ids = options.ids()
         with cli.runtime() as runtime:
-            return _report_outcomes(cli, _action(runtime.dead_letter_manager(), verb)(ids, operator))
-    criteria = build_filter(cli, options.selection, discarded=verb == "restore")
+            return _report_outcomes(cli, action.apply(runtime.dead_letter_manager(), ids, operator))
+    criteria = build_filter(cli, options.selection, discarded=action.selects_discarded)
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         total = manager.count(criteria)
@@ -222,18 +234,18 @@ def _apply_action(cli: Cli, verb: str, options: BulkOptions) -> int:
             return OK
         if not options.yes:
             count = min(total, options.limit or total)
-            confirm(f"{verb} {counted(count, 'dead letter')}", answer=str(count), prompt="the number")
-        with stopping() as stopper, progress(verb) as show:
+            confirm(f"{action.verb} {counted(count, 'dead letter')}", answer=str(count), prompt="the number")
+        with stopping() as stopper, progress(action.verb) as show:
             redrive = Redrive(
                 source=manager,
-                decide=lambda ids: _action(manager, verb)(ids, operator),
+                decide=lambda ids: action.apply(manager, ids, operator),
                 wait=stopper.wait,
                 rate=parse_rate(options.rate),
                 limit=options.limit,
                 on_progress=show,
             )
             tally = redrive.run(criteria, manager.now())
-    return _report(cli, verb, options, tally)
+    return _report(cli, action.verb, options, tally)
 
 
 def _report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
@@ -242,10 +254,6 @@ def _report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
         cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     done = sum(outcome.done for outcome in outcomes)
     return OK if done == len(outcomes) else (PARTIAL if done else REFUSED)
-
-
-def _action(manager: "DeadLetterManager", verb: str) -> Callable[[Sequence[int], "Operator"], "list[Outcome]"]:
-    return {"retry": manager.retry, "discard": manager.discard, "restore": manager.restore}[verb]
 
 
 def _preview_retry(cli: Cli, options: BulkOptions) -> int:
@@ -297,14 +305,14 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress")
     return OK
 
 
-def _preview(cli: Cli, verb: str, options: BulkOptions) -> int:
+def _preview(cli: Cli, action: _Action, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if not options.all_matching:
             records = manager.dead_letters.get(options.ids())
             total = len(records)
         else:
-            criteria = build_filter(cli, options.selection, discarded=verb == "restore")
+            criteria = build_filter(cli, options.selection, discarded=action.selects_discarded)
             total = min(manager.count(criteria), options.limit or 2**62)
             records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
     cli.rows(
@@ -312,5 +320,5 @@ def _preview(cli: Cli, verb: str, options: BulkOptions) -> int:
         ["id", "state", "where", "order_id", "reason"],
         empty="no dead letters match",
     )
-    cli.echo(f"dry run: would {verb} {counted(total, 'dead letter')}")
+    cli.echo(f"dry run: would {action.verb} {counted(total, 'dead letter')}")
     return OK

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
 from orderwright.domain.errors import Misconfigured
@@ -60,16 +59,26 @@ def _endpoint(address: str) -> Endpoint:
     return Endpoint(host=host, port=port)
 
 
-def build_config(url: str, **fields: Any) -> EtcdConfig:  # noqa: ANN401 - the other fields of `EtcdConfig`
+def build_config(  # noqa: PLR0913 - one for each setting
+    url: str,
+    *,
+    prefix: str = "orderwright",
+    ca: Path | None = None,
+    cert: Path | None = None,
+    key: Path | None = None,
+    user: str | None = None,
+    password: str | None = None,
+) -> EtcdConfig:
     """Build the connection settings. Raises `Misconfigured` for an invalid combination."""
     endpoints, tls = parse_url(url)
-    config = EtcdConfig(endpoints=endpoints, tls=tls, **fields)
-    if not tls and (config.ca or config.cert or config.key):
+    if not tls and (ca or cert or key):
         raise Misconfigured(
             "the settings etcd_ca, etcd_cert and etcd_key need a coordination_url that begins with etcds://"
         )
-    if (config.cert is None) != (config.key is None):
+    if (cert is None) != (key is None):
         raise Misconfigured("the settings etcd_cert and etcd_key must be set together")
-    if (config.user is None) != (config.password is None):
+    if (user is None) != (password is None):
         raise Misconfigured("the settings etcd_user and etcd_password must be set together")
-    return config
+    return EtcdConfig(
+        endpoints=endpoints, tls=tls, prefix=prefix, ca=ca, cert=cert, key=key, user=user, password=password
+    )

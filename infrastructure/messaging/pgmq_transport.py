@@ -170,10 +170,17 @@ class Channel(kombu_pgmq.Channel):
         else:
             self.acknowledge([message])
 
-    def hide_unacknowledged(self, seconds: int) -> None:
-        """Set the visibility timeout of all unacknowledged messages. Zero requeues them now."""
+    def requeue_all(self) -> None:
+        """Requeue all unacknowledged messages now instead of waiting for their visibility timeout."""
+        self._set_visibility(self._unacknowledged(), 0)
+
+    def extend_visibility(self) -> None:
+        """Restart the visibility timeout of all unacknowledged messages."""
+        self._set_visibility(self._unacknowledged(), self.visibility_timeout)
+
+    def _unacknowledged(self) -> list[Message]:
         self.qos._flush()  # noqa: SLF001 - acknowledged ones are only marked until the next append
-        self._set_visibility(list(self.qos._delivered.values()), seconds)  # noqa: SLF001
+        return list(self.qos._delivered.values())  # noqa: SLF001
 
     def _set_visibility(self, messages: Sequence[Message], seconds: int) -> None:
         for queue, held in _by_queue(messages).items():
@@ -307,7 +314,7 @@ class PgmqConnection(VirtualConnection):
         """
         if self.consuming and monotonic() >= self._next_extension:
             self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
-            self.channel.hide_unacknowledged(self.channel.visibility_timeout)
+            self.channel.extend_visibility()
 
     def fileno(self) -> int:
         return int(self.transport.link.fileno())
@@ -318,7 +325,7 @@ class PgmqConnection(VirtualConnection):
     def close(self) -> None:
         try:
             if self.consuming and self.channel is not None:
-                self.channel.hide_unacknowledged(0)
+                self.channel.requeue_all()
         except psycopg.Error:  # the messages are redelivered after the visibility timeout
             pass
         finally:

@@ -82,8 +82,19 @@ class PostgresLeases:
             lock.close()
 
     def rows(self) -> Sequence[LeaseRow]:
-        columns = ("name", "holder", "epoch", "since", "expires_at", "outside", "beacon", "held")
-        return [LeaseRow(**dict(zip(columns, row, strict=True))) for row in self._lease_rows()]
+        return [
+            LeaseRow(
+                name=name,
+                holder=holder,
+                epoch=epoch,
+                since=since,
+                expires_at=expires_at,
+                outside=outside,
+                beacon=has_liveness_lock,
+                held=held,
+            )
+            for name, holder, epoch, since, expires_at, outside, has_liveness_lock, held in self._lease_rows()
+        ]
 
     def _lease_rows(self) -> list[tuple[Any, ...]]:
         """Read all leases, reusing an open connection if possible, because partition balancers poll often."""

@@ -9,8 +9,6 @@ releases the rest, and `one_use` that the payment method cannot be authorized ag
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from msgspec.structs import asdict
-
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
@@ -47,7 +45,14 @@ def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
         country=placed.country,
     )
     if context.policy.has_custom_steps:
-        request = outside.AssessAndPlan(**asdict(request), subject=custom_steps.current_subject(view))
+        request = outside.AssessAndPlan(
+            key=request.key,
+            order_id=request.order_id,
+            person=request.person,
+            total=request.total,
+            country=request.country,
+            subject=custom_steps.current_subject(view),
+        )
     return StepResult(request=request)
 
 
