@@ -35,7 +35,7 @@ from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.shipping.goods_checks import removal_times
-from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
+from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
 
 MAX_ATTEMPTS = 10
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry

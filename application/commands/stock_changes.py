@@ -33,7 +33,7 @@ from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.core.context import Changes, StockBook, after, at_all_warehouses
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.stock import stock_losses as losses
-from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
+from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
 from orderwright.domain.streams import fulfillment_number, split_fulfillment_id, warehouse_and_sku
 
 MAX_ORDERS = 1_000  # per transaction

@@ -13,7 +13,7 @@ from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Context, after
-from orderwright.domain.process.stock import allocation
+from orderwright.domain.process.stock import backorders
 
 
 def build_append_request(
@@ -42,7 +42,7 @@ def with_reservations(request: AppendRequest, view: OrderView, context: Context)
     """Add what the request's events do to the order's reservations, and wake the orders that gain from that."""
     mark = context.stock.savepoint()
     changed = after(view, tuple((stream, (event,)) for stream, event in request.events))
-    changes = allocation.update_reservations(view, changed, context)
+    changes = backorders.update_reservations(view, changed, context)
     versions = {stream: context.stock.version(stream) - len(events) for stream, events in changes}
     return replace(
         request,

@@ -6,7 +6,7 @@ from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.domain import process as processes
 from orderwright.domain.process import ProcessEvent
 from orderwright.domain.process.steps import Context, StepResult
-from orderwright.domain.process.stock.allocation import update_reservations
+from orderwright.domain.process.stock.backorders import update_reservations
 from orderwright.domain.streams import is_stock_stream
 
 

@@ -27,7 +27,7 @@ from orderwright.domain.process.payments.sync import reverses_payment
 from orderwright.domain.process.returns.found_parcels import hold_unneeded_replacements
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.steps import Context
-from orderwright.domain.process.stock.allocation import backordered_stock
+from orderwright.domain.process.stock.backorders import backordered_stock
 
 
 @dataclass(frozen=True, slots=True)

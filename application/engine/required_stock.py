@@ -13,7 +13,7 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.recovery.check import stock_to_record
-from orderwright.domain.process.stock.allocation import backordered_stock
+from orderwright.domain.process.stock.backorders import backordered_stock
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
 
 

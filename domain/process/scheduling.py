@@ -42,7 +42,7 @@ from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.tracking import awaits_reallocation, final_check_ordinal, poll_ordinals
-from orderwright.domain.process.stock.allocation import split_physical_and_digital
+from orderwright.domain.process.stock.sourcing import split_physical_and_digital
 from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number
 

@@ -32,6 +32,7 @@ SOURCES = """
     domain/process/payments/capture_amounts.py domain/process/edits/rules.py domain/process/payments/balance.py
     domain/process/stock/promise_dates.py domain/process/shipping/surplus.py domain/process/core/warehouse_selection.py
     domain/process/returns/settlement.py domain/process/stock/allocation.py domain/process/edits/steps.py
+    domain/process/stock/backorders.py domain/process/stock/parcel_contents.py domain/process/stock/sourcing.py
     domain/process/payments/steps.py domain/process/payments/refunds.py domain/process/stock/stock_losses.py
     application/stock/count_stock.py application/orders/edit_order.py application/stock/incoming_stock.py
     application/commands/stock_changes.py

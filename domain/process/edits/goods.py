@@ -21,7 +21,7 @@ from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, bundles_in_stock
-from orderwright.domain.process.stock import allocation
+from orderwright.domain.process.stock import backorders, parcel_contents, sourcing
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, order_stream, stock_stream
 from orderwright.domain.values import Units, add_units, by_line, by_sku, subtract_units, take_sku
 
@@ -83,7 +83,7 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
     smaller = {change.number for change in plan.parcels if change.removed}
     reduced = tuple(item for item in plan.event.reduced if fulfillment_number(item.fulfillment_id) in smaller)
     removal: Changes = ((stream, (replace(plan.event, reduced=reduced),)),)
-    ended = allocation.end_plans(after(view, renumbered), removal, context)
+    ended = parcel_contents.end_plans(after(view, renumbered), removal, context)
     changes = ((stream, (plan.event,)), *renumbered, *ended)
     for change in plan.parcels:
         changes += _complete_bundles(after(view, changes), change, context)
@@ -103,12 +103,12 @@ def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -
     """Add and allocate the components that a parcel needs besides the units that it kept through the edit."""
     if not change.added:
         return ()
-    changes = allocation.add_to_parcel(view, change.number, change.added, context)
+    changes = parcel_contents.add_to_parcel(view, change.number, change.added, context)
     if view.fulfillments[change.number].is_untracked():
         return changes
     parcel_id = fulfillment_id(view.order_id, change.number)
     added = orders.Assignment(fulfillment_id=parcel_id, warehouse=change.warehouse, units=change.added)
-    return changes + allocation.allocate_stock(view, added, context, additional=True)
+    return changes + parcel_contents.allocate_stock(view, added, context, additional=True)
 
 
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
@@ -127,9 +127,9 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     """
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
-    needed = allocation.split_physical_and_digital(edited.order)[0]
+    needed = sourcing.split_physical_and_digital(edited.order)[0]
     # Only a bundle takes new stock now. Without one, no demand is passed, which skips the shop's warehouse rule.
-    warehouses = allocation.candidate_warehouses(edited, needed if edit.bundles else (), context)
+    warehouses = sourcing.candidate_warehouses(edited, needed if edit.bundles else (), context)
     kept_by_parcel = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     available = _available(edited, edit, warehouses, context)
     released = Quantities()
@@ -215,7 +215,7 @@ def _available(
     added = {line.sku for line in edit.lines}
     demand = [units for units in view.order.to_plan() if units.sku in added]
     available = Quantities()
-    for (warehouse, sku), units in allocation.available_units(view, demand, warehouses, context).items():
+    for (warehouse, sku), units in backorders.available_units(view, demand, warehouses, context).items():
         if {(warehouse, sku), (warehouse, "")}.isdisjoint(view.order.excluded):  # "" excludes all SKUs
             available[warehouse, sku] = units
     return available

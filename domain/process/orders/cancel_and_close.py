@@ -15,7 +15,8 @@ from orderwright.domain.process.edits.steps import finish_edit
 from orderwright.domain.process.payments import expiry
 from orderwright.domain.process.payments.amount_due import release_if_nothing_due
 from orderwright.domain.process.shipping.surplus import accept_owed
-from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
+from orderwright.domain.process.stock.backorders import backordered_stock
+from orderwright.domain.process.stock.parcel_contents import end_plans
 
 
 def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:

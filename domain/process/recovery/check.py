@@ -26,7 +26,7 @@ from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.recovery import goods, money
 from orderwright.domain.process.recovery.draft import Call, Draft
-from orderwright.domain.process.stock.allocation import backordered_stock
+from orderwright.domain.process.stock.backorders import backordered_stock
 from orderwright.domain.streams import fulfillment_id, process_stream, stock_stream, subject_of_key
 
 _KEY = re.compile(

@@ -19,7 +19,8 @@ from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping import departures, parcels, picking
 from orderwright.domain.process.shipping.surplus import accept_units, cancelled_surplus, owed_surplus
-from orderwright.domain.process.stock.allocation import allocate, split_physical_and_digital, stock_to_allocate
+from orderwright.domain.process.stock.allocation import allocate, stock_to_allocate
+from orderwright.domain.process.stock.sourcing import split_physical_and_digital
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
 from orderwright.domain.values import Money, format_money
 

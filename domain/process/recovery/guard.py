@@ -18,7 +18,8 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.recovery.goods import create_parcels_to_report, record_shipment, request_recount
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
-from orderwright.domain.process.stock.allocation import stock_to_allocate, withdraw_parcel
+from orderwright.domain.process.stock.allocation import stock_to_allocate
+from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
 
 _DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}

@@ -25,7 +25,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.returns.eligibility import origin_warehouse, units_of
 from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
-from orderwright.domain.process.stock.allocation import join_queues
+from orderwright.domain.process.stock.backorders import join_queues
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line

@@ -36,7 +36,8 @@ from orderwright.domain.process.payments.expiry import end_if_unusable
 from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
 from orderwright.domain.process.shipping.tracking import tracking_interval
-from orderwright.domain.process.stock.allocation import next_warehouse, withdraw_parcel
+from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
+from orderwright.domain.process.stock.sourcing import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units
 

@@ -29,7 +29,7 @@ from orderwright.domain.process.payments.capture_amounts import (
     unused_credit,
 )
 from orderwright.domain.process.payments.unpaid_parcels import repaid_advance
-from orderwright.domain.process.stock.allocation import end_plans
+from orderwright.domain.process.stock.parcel_contents import end_plans
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, by_line, common_units, subtract_units
 

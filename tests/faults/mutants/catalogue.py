@@ -125,7 +125,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
         Edit(
-            "domain/process/stock/allocation.py",
+            "domain/process/stock/parcel_contents.py",
             "parcel.created.warehouse, parcel_id, removed, context",
             "parcel.created.warehouse, parcel_id, removed if kept else (), context",
         ),

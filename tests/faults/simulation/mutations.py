@@ -14,7 +14,7 @@ from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import capture_amounts
-from orderwright.domain.process.stock import allocation, stock_losses
+from orderwright.domain.process.stock import parcel_contents, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.faults.simulation.run import Outcome, simulate
@@ -147,7 +147,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"edit"}),
     ),
     "an outdated label is kept": Mutation(
-        ((allocation, "_outdate_label", lambda _: lambda *_: ()),),
+        ((parcel_contents, "_outdate_label", lambda _: lambda *_: ()),),
         frozenset({"edit"}),
         sender="person",
     ),

@@ -16,7 +16,7 @@ from orderwright.domain.order import editing
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.shipping.goods_checks import is_packed
-from orderwright.domain.process.stock import allocation
+from orderwright.domain.process.stock import parcel_contents
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
 from tests.kit.clerk import Clerk
@@ -113,7 +113,7 @@ def test_only_the_unshipped_units_of_a_line_get_the_new_price(shop):
 def test_a_box_that_leaves_after_an_earlier_release_cancelled_its_parcel_fulfills_the_order(shop, monkeypatch):
     def apply_as_in_format_14(view, request, context):
         edited = ((order_stream("o1"), (editing.apply(view.order, request, view.handed_over(), context.now),)),)
-        return edited + allocation.end_plans(view, edited, context)
+        return edited + parcel_contents.end_plans(view, edited, context)
 
     shop.fill(lamp=2)
     shop.order(LAMP)

@@ -16,7 +16,7 @@ from orderwright.domain.process.core import warehouse_selection
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import balance, capture_amounts
 from orderwright.domain.process.shipping import departures, goods_checks
-from orderwright.domain.process.stock import allocation, promise_dates, stock_losses
+from orderwright.domain.process.stock import backorders, parcel_contents, promise_dates, stock_losses
 from orderwright.domain.stock import counts
 from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
@@ -120,14 +120,14 @@ def ignore_cancellations(view, edit):
         (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
         (Order, "is_incomplete", lambda _order: False, "incomplete", 5),
         (tracking, "_since_purchase", keep_old_status, "missing", 0),
-        (allocation, "request_check", lambda *_: (), "missing", 6),
-        (allocation, "_outdate_label", lambda *_: (), "K41", 2),
-        (allocation, "end_plans", lambda *_: (), "twice", 2),
+        (parcel_contents, "request_check", lambda *_: (), "missing", 6),
+        (parcel_contents, "_outdate_label", lambda *_: (), "K41", 2),
+        (parcel_contents, "end_plans", lambda *_: (), "twice", 2),
         (CountHistory, "_packed_units", lambda *_: 0, "stock", 13),
         (counts, "movements", lambda _event: Counter(), "stock", 3),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
-        (allocation, "_places", lambda *_: {}, "overtaken", 5),
+        (backorders, "_places", lambda *_: {}, "overtaken", 5),
         (edits, "payment_must_wait", lambda _view: False, "early", 84),
         (edits, "_spare_money", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "incurs_fees", lambda _placed, units: any(units.values()), "overcharged", 3),

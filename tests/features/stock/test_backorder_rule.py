@@ -91,7 +91,7 @@ def test_backorders_of_an_earlier_release_are_served_oldest_first(shop, monkeypa
         return {f"stock-{backorder.warehouse}+pot": Backorder(order_id=view.order_id, quantity=2)}
 
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr(allocation, "_claims_of_plan", claims_without_a_place)
+        earlier_release.setattr(allocation, "claims_of_plan", claims_without_a_place)
         shop.buy("older", country="DE", pot=2)
         shop.buy("newer", pot=2)
     with shop.delaying("older", "newer"):
