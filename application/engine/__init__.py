@@ -19,12 +19,14 @@ Invariants:
 Failures:
 
 - Conflict: another process changed the order first. The worker keeps its claims and responses, reloads the order and
-  runs the steps again. That uses no attempt and repeats no call. Only a long series of conflicts fails the attempt.
-- Lost lease: the relay makes the worker's jobs ready again, which invalidates their tokens. The worker sends no further
-  request, and its commits are rejected (*fenced*). The next owner finds the intent and treats the response as lost.
-- Lost response of a service: the attempt fails with an unknown outcome. The next attempt looks up the idempotency key,
-  records the result if there is one, and otherwise sends the request again. If the key is so old that the service may
-  have forgotten it, nothing is sent, and the job becomes a dead letter.
+  runs the steps again. That repeats no call, and uses no attempt unless it happens `MAX_CONFLICTS` times in a row.
+- Lost lease: `workers.relay` makes the worker's jobs ready again, which invalidates their tokens and counts as a crash,
+  not as an attempt. The worker sends no further request, and its commits are rejected (*fenced*). The next owner
+  continues as after a lost response.
+- Lost response of a service: the attempt fails with an unknown outcome, and `retry` decides whether it counts. The next
+  attempt finds the intent, looks up its key, and records the result or else sends the request again. If the key is so
+  old that the service may have forgotten it, nothing is sent, and the job becomes a dead letter. A request that a
+  service cannot deduplicate, such as an email over SMTP, is repeated at most once.
 - Lost response of the database: the worker clears its caches and processes the same inputs again. If the commit had
   succeeded, the worker finds its own intent or is fenced, so no event is stored twice.
 

@@ -23,7 +23,10 @@ class LinkedOrders:
 
     order_ids: Sequence[str]
     requests: Callable[[AdvanceResult, Context], Sequence[AppendRequest]]
-    """Return their changes, given that order's result."""
+    """Return their changes, given that order's result.
+
+    Each request must expect a stream version that the result produces. The store then accepts or rejects them together.
+    """
 
 
 @dataclass(slots=True, kw_only=True)

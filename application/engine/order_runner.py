@@ -6,6 +6,7 @@ yet, so the worker can start it at once and save a commit.
 
 Each job gets one `JobOutcome`. `_disposition` turns the outcome of a claimed job into the next state of its row. A
 follow-up job that is still required gets a new row, which is already claimed (*carried*) if this worker continues it.
+Otherwise, the order's events alone determine when that row is due.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -94,6 +95,7 @@ class AdvanceResult(Struct, frozen=True, kw_only=True):
     calls: tuple[Call, ...]
     deferred: tuple[Job, ...]
     finished: tuple[JobKey, ...]
+    """The claimed jobs whose attempts have ended, successfully or not."""
     wake_ups: tuple[tuple[Step, str], ...]
     follow_ups: Collection[JobKey]
     """The jobs that this worker started without claiming them from the job queue."""
@@ -199,6 +201,7 @@ class _OrderRunner:
             self._context.stock.roll_back(savepoint)
             return Status.ENQUEUED if is_follow_up else self._fail(job, error)
         if result.failed and is_follow_up:
+            self._context.stock.roll_back(savepoint)
             return Status.ENQUEUED
         self._changes.apply(result)
         if result.failed:
@@ -208,7 +211,7 @@ class _OrderRunner:
         return Call(
             job=job,
             request=result.request,
-            inquire=result.inquire or job.attempts > 1 or job.crashes > 0,
+            inquire=result.inquire or job.attempts > 1 or job.crashes > 0,  # the step inquires if it finds an intent
             may_send=result.may_resend,
             send_within=result.resend_within,
             traceparent=self._initial.traceparent,

@@ -183,7 +183,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     """A refund that was made at the provider, on the authorization `payment`.
 
     `of_rejected` is true if the refund returned a payment that the order had rejected because of a wrong amount. The
-    customer still has to pay in that case, whereas any other refund lowers the price.
+    customer still has to pay in that case, whereas no other refund is collected again.
 
     `unsent` lists the numbers of Orderwright's own refunds that were approved but unsent when this refund was recorded.
     Staff may have issued this refund in their place. `capture` is known only for a refund that a restore has lost.
@@ -320,7 +320,10 @@ class Payment(Struct, frozen=True, kw_only=True):
         }
 
     def prepaid_remainder(self) -> int:
-        """Return the amount, in minor units, that the checkout captured and no parcel has used."""
+        """Return the amount, in minor units, that the checkout captured and no parcel has used.
+
+        Before a worker refunds the money of cancelled goods, it records that amount as used by parcel 0.
+        """
         return self.remainder() if self.taken else 0
 
     def captured_total(self) -> int:

@@ -21,6 +21,9 @@ The gateway's sums, for a prepayment of 110.00, a goodwill refund of 5.00 and a 
     funds  = held + reductions                                           110.00 = 105.00 + 5.00
     excess = funds - value of the goods, but at most `held`               30.00 = 110.00 - 80.00
 
+In these sums, the `value` of goods is their price less the outside money, and counts only as far as the gateway has
+received it; the rest is `due`. `Balance.goods` is the full price.
+
 A replacement order is free. Its goods stay in the balance of the order that was paid for, and so do refunds for them.
 """
 
@@ -83,7 +86,11 @@ class OutsideAccount(Struct, frozen=True, kw_only=True):
 
 
 class Balance(Struct, frozen=True, kw_only=True):
-    """An order's money in both accounts."""
+    """An order's money in both accounts.
+
+    Once the goods have shipped, `goods - net_paid` is `due + shortfall + written_off - owed` plus the price reductions
+    (`GatewayAccount.reductions` and `OutsideAccount.approved`). Only `due` is collected; staff decide about `shortfall`.
+    """
 
     # What the customer has paid
     received: int  # at the gateway
@@ -101,7 +108,7 @@ class Balance(Struct, frozen=True, kw_only=True):
 
     # What the shop owes
     to_refund: int  # the excess that a worker will refund
-    unsent: int  # approved refunds that the gateway has not paid
+    unsent: int  # approved refunds that have not reached the gateway or have failed
     overpaid: int  # the excess about which staff decide
     failed_at_provider: int  # refunds that staff made at the provider, and that failed
     owed_outside: int
