@@ -56,7 +56,7 @@ _EXPORTS_BY_MODULE = {
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
         *("NotFound", "PermissionDenied", "StoreUnavailable", "Transient"),
     ),
-    "application.business_rules": ("RuleOrder",),
+    "application.orders.business_rules": ("RuleOrder",),
     "application.custom_steps.definition": ("CustomStep", "StepResult"),
     "application.custom_steps.step_order": ("StepLine", "StepOrder"),
     "application.projections.projection": ("Batch", "Projection", "Table", "handles"),
