@@ -55,7 +55,12 @@ check: venv-dev ## check formatting, lint, types and import contracts
 
 .PHONY: lowest
 lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allows
-	@tools/lowest.sh
+	@tools/dependency_range.sh lowest-direct
+
+.PHONY: newest
+newest: venv-dev ## test the newest dependency versions that pyproject.toml allows
+	@tools/dependency_range.sh highest tests/integration/entrypoints/web/test_server.py \
+		tests/integration/infrastructure/messaging/test_pgmq_broker.py tests/system/postgres/test_unresponsive_primary.py
 
 ##@ Benchmarks
 

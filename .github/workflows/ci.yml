@@ -28,7 +28,7 @@ jobs:
       fail-fast: false
       matrix:
         steps: [test, test-slow]
-        python: ["3.11", "3.12", "3.13"]
+        python: ["3.11", "3.12", "3.13", "3.14"]
         include:
           - { steps: check docs demo, python: "3.11" }
           - { steps: lowest, python: "3.11" }
@@ -37,7 +37,7 @@ jobs:
       image: python:${{ matrix.python }}-bookworm
       options: --init --shm-size=8g # reap the processes that tests kill; keep the test databases in memory
     steps: &steps
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the upgrade tests run earlier releases
           persist-credentials: false
@@ -45,7 +45,7 @@ jobs:
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.steps }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: evidence of ${{ matrix.steps }} on ${{ matrix.python }}
           path: "*-evidence"
@@ -59,7 +59,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [test-night, chaos-long, simulate, mutants, drill]
+        steps: [test-night, chaos-long, simulate, mutants, drill, newest]
         python: ["3.11"]
     container:
       image: python:${{ matrix.python }}-bookworm
