@@ -9,7 +9,8 @@
 #   docker build -t orderwright --network none --build-arg PIP_NO_INDEX=1 .
 #
 # The build argument PYTHON_IMAGE selects the base image, such as python:3.12-slim, which keeps its own pip. VERSION,
-# REVISION and CREATED override the fixed defaults of the image labels.
+# REVISION and CREATED override the fixed defaults of the image labels. SHOP_PACKAGES lists the dependencies of your own
+# modules, which you mount or copy to /opt/orderwright-shop.
 ARG PYTHON_IMAGE=python:3.11-slim
 
 FROM ${PYTHON_IMAGE} AS build
@@ -32,10 +33,13 @@ COPY migrations /build/migrations
 COPY workers /build/workers
 # Remove the build-only packages.
 RUN /opt/orderwright/bin/pip install --quiet --no-deps --no-build-isolation --no-index /build \
-    && /opt/orderwright/bin/pip uninstall --quiet --yes hatchling pathspec pluggy trove-classifiers \
+    && /opt/orderwright/bin/pip uninstall --quiet --yes hatchling pathspec pluggy trove-classifiers setuptools
+ARG SHOP_PACKAGES
+COPY deploy/compose/add_shop_packages.sh /build/
+RUN sh /build/add_shop_packages.sh /opt/orderwright /opt/orderwright-shop \
     && /opt/orderwright/bin/pip check \
     && /opt/orderwright/bin/python -m compileall -q /opt/orderwright/lib \
-    && /opt/orderwright/bin/pip uninstall --quiet --yes setuptools pip
+    && /opt/orderwright/bin/pip uninstall --quiet --yes pip
 
 FROM ${PYTHON_IMAGE}
 ARG VERSION=0.4.0

@@ -1,13 +1,20 @@
 # Complete installation: PostgreSQL, RabbitMQ, etcd, simulated external services and all Orderwright roles.
 # Valid for docker-compose 1.29 and for `docker compose`. See docs/operations/containers.md.
 #
+#   echo POSTGRES_IMAGE=postgres:18 >> .env    # only before the first start; a volume needs its major version
 #   docker compose up --build --detach --scale worker=4
 #   docker compose run --rm cli stock receive MAIN CUP-BLUE 100 --delivery truck-1
-#   docker compose run --rm -T cli submit - < orders.jsonl
+#   docker compose run --rm -T cli submit - < deploy/compose/orders.jsonl
 #   docker compose run --rm cli orders list
+#   docker compose port rabbitmq 5672   # the broker's address for a producer on this host
 #   docker compose down                 # --volumes also deletes orders, queues, passwords and the erasure log
 
+x-logging: &logging
+  driver: json-file
+  options: {max-size: 10m, max-file: "5"}
+
 x-settings: &settings
+  ORDERWRIGHT_CONFIG: /etc/orderwright/orderwright.toml
   ORDERWRIGHT_DATABASE_URL_FILE: /run/secrets/database_url
   ORDERWRIGHT_COORDINATION_URL: ${COORDINATION_URL:-etcd://etcd:2379}
   ORDERWRIGHT_GATEWAY_URL: ${GATEWAY_URL:-http+insecure://simulator:8077}
@@ -18,9 +25,9 @@ x-settings: &settings
 
 x-orderwright: &orderwright
   image: ${ORDERWRIGHT_IMAGE:-orderwright} # built by `secrets`, which starts first
+  env_file: ["${SHOP_ENV_FILE:-./deploy/compose/shop/environment}"]
   environment: &environment
     <<: *settings
-    ORDERWRIGHT_CONFIG: /etc/orderwright/orderwright.toml
     ORDERWRIGHT_ERASURE_LOG_FILE: /var/lib/orderwright/forgotten.jsonl
     ORDERWRIGHT_BROKER_URL_FILE: /run/secrets/broker_url
     ORDERWRIGHT_MASTER_KEY_FILE: /run/secrets/master_key
@@ -29,6 +36,8 @@ x-orderwright: &orderwright
     - writer-secrets:/run/secrets:ro
     - state:/var/lib/orderwright
     - &settings-file ${SETTINGS_FILE:-./deploy/compose/settings.toml}:/etc/orderwright/orderwright.toml:ro
+    - &shop-modules ${SHOP_DIR:-./deploy/compose/shop}:/opt/orderwright-shop:ro
+  logging: *logging
   read_only: true
   tmpfs:
     - /run/orderwright:uid=10001,gid=10001,mode=0700
@@ -108,6 +117,8 @@ services:
     volumes:
       - projector-secrets:/run/secrets:ro
       - state:/var/lib/orderwright
+      - *settings-file
+      - *shop-modules
 
   intake:
     <<: *role
@@ -132,6 +143,7 @@ services:
     deploy:
       replicas: ${SIMULATORS:-1}
     command: [simulator, --host, 0.0.0.0, --exposed, --port, "8077"]
+    env_file: []
     environment:
       ORDERWRIGHT_LOG_LEVEL: ${LOG_LEVEL:-info}
     volumes:
@@ -153,6 +165,7 @@ services:
       - owner-secrets:/run/secrets:ro
       - state:/var/lib/orderwright
       - *settings-file
+      - *shop-modules
     healthcheck: {disable: true}
     depends_on:
       postgres: {condition: service_healthy}
@@ -162,6 +175,7 @@ services:
     <<: *orderwright
     entrypoint: [python, /make_logins.py]
     command: []
+    env_file: []
     environment: {}
     volumes:
       - ./deploy/compose/make_logins.py:/make_logins.py:ro
@@ -198,8 +212,9 @@ services:
     healthcheck: {disable: true}
 
   postgres:
-    image: ${POSTGRES_IMAGE:-postgres:17}
-    command: [postgres, -c, max_connections=200, -c, shared_buffers=256MB]
+    image: ${POSTGRES_IMAGE:-postgres:17} # the default stays 17, so that existing volumes open
+    command: [postgres, -c, max_connections=200, -c, shared_buffers=256MB, -c, max_locks_per_transaction=256]
+    ports: ["127.0.0.1:${POSTGRES_HOST_PORT:-}:5432"] # by default, Docker picks a free port
     environment:
       POSTGRES_USER: orderwright
       POSTGRES_DB: orderwright
@@ -214,6 +229,7 @@ services:
     stop_grace_period: 60s
     shm_size: 256m
     mem_limit: 2g
+    logging: *logging
     healthcheck: # uses TCP, because the temporary server during initialization listens only on its socket
       test: ["CMD", "pg_isready", "-q", "-h", "127.0.0.1", "-U", "orderwright", "-d", "orderwright"]
       interval: 2s
@@ -224,6 +240,7 @@ services:
   rabbitmq:
     image: ${RABBITMQ_IMAGE:-rabbitmq:4}
     hostname: rabbitmq # RabbitMQ stores data by node name
+    ports: ["127.0.0.1:${RABBITMQ_HOST_PORT:-}:5672"] # by default, Docker picks a free port
     volumes:
       - rabbitmq:/var/lib/rabbitmq
       - rabbitmq-secrets:/etc/rabbitmq/conf.d:ro
@@ -234,6 +251,7 @@ services:
     ulimits:
       nofile: {soft: "${RABBITMQ_NOFILE:-65536}", hard: "${RABBITMQ_NOFILE:-65536}"}
     mem_limit: 1g
+    logging: *logging
     healthcheck: # waits for the Erlang cookie; otherwise the check creates it as root, unreadable by the server
       test: ["CMD-SHELL", "test -s /var/lib/rabbitmq/.erlang.cookie && rabbitmq-diagnostics -q check_port_connectivity"]
       interval: 5s
@@ -241,6 +259,7 @@ services:
       start_period: 60s
       retries: 10
 
+  # One member, which holds the leases and live settings. deploy/compose/without-etcd.yml removes it.
   etcd:
     image: ${ETCD_IMAGE:-orderwright-etcd}
     build: ./deploy/compose/etcd
@@ -259,6 +278,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 20s
     mem_limit: 512m
+    logging: *logging
     healthcheck:
       test: ["CMD", "etcdctl", "endpoint", "health"]
       interval: 2s
@@ -274,9 +294,11 @@ services:
       args:
         PYTHON_IMAGE: ${PYTHON_IMAGE:-python:3.11-slim}
         PIP_NO_INDEX: ${PIP_NO_INDEX:-}
+        SHOP_PACKAGES: ${SHOP_PACKAGES:-}
     entrypoint: [python, /make_secrets.py]
     command: []
     user: "0:0" # root owns the volumes
+    env_file: []
     environment: {}
     healthcheck: {disable: true}
     volumes:

@@ -27,6 +27,9 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     mem_limit: 1g
+    logging: &logging
+      driver: json-file
+      options: {max-size: 10m, max-file: "5"}
 
   postgres:
     image: postgres:18 # the volume works only with this major version; see docs/operations/backup.md to upgrade
@@ -42,6 +45,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 60s
     shm_size: 256m
+    logging: *logging
     healthcheck: # uses TCP, because the temporary server during initialization listens only on its socket
       test: ["CMD", "pg_isready", "-q", "-h", "127.0.0.1", "-U", "orderwright"]
       interval: 2s

@@ -1,5 +1,6 @@
 """The services of the Compose file and of the Kubernetes manifests."""
 
+import importlib.util
 from collections.abc import Iterable
 from typing import Any
 
@@ -12,6 +13,15 @@ from tests.system.deploy.manifests import base, containers
 
 COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
+
+
+def load_script(name: str) -> Any:
+    spec = importlib.util.spec_from_file_location(name, ROOT / "deploy" / "compose" / f"{name}.py")
+    assert spec is not None
+    assert spec.loader is not None
+    script = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(script)
+    return script
 
 
 def drop_roles(database: str, names: Iterable[str]) -> None:

@@ -1,16 +1,15 @@
 """Static checks of docker-compose.yml and the Dockerfile, and tests of the setup scripts. Docker is not required."""
 
-import importlib.util
 import os
 import re
 import secrets
 import subprocess
 from itertools import takewhile
 from pathlib import Path
-from typing import Any
 
 import psycopg
 import pytest
+import yaml
 from psycopg.conninfo import make_conninfo
 
 from orderwright.application.settings.loader import load
@@ -18,7 +17,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting
-from tests.system.deploy.services import COMPOSE, SERVICES, drop_roles
+from tests.system.deploy.services import COMPOSE, SERVICES, drop_roles, load_script
 
 PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
 OPTIONAL_ROLES = {"api", "dashboard", "webhooks", "customer", "alerts"}
@@ -32,9 +31,46 @@ def test_every_role_is_defined_and_scalable() -> None:
     assert not any("container_name" in service for service in SERVICES.values())
 
 
-def test_only_optional_services_publish_ports_and_only_on_loopback() -> None:
-    for service in SERVICES.values():
-        assert all(service["profiles"] and port.startswith("127.0.0.1:") for port in service.get("ports", []))
+def test_ports_are_on_loopback_and_a_default_start_needs_no_particular_port() -> None:
+    ports = {name: with_defaults(port) for name, service in SERVICES.items() for port in service.get("ports", [])}
+    assert all(port.startswith("127.0.0.1:") for service in SERVICES.values() for port in service.get("ports", []))
+    always = {name: port for name, port in ports.items() if "profiles" not in SERVICES[name]}
+    assert always == {"postgres": "127.0.0.1::5432", "rabbitmq": "127.0.0.1::5672"}
+
+
+def with_defaults(text: str) -> str:
+    return re.sub(r"\$\{\w+:-(.*?)\}", r"\1", text)
+
+
+def test_postgres_opens_the_volumes_of_earlier_releases() -> None:
+    postgres = SERVICES["postgres"]
+    assert with_defaults(postgres["image"]) == "postgres:17"
+    assert f"postgres:{postgres['environment']['PGDATA']}" in postgres["volumes"]
+
+
+@pytest.mark.parametrize("file", ["docker-compose.yml", "deploy/one-process/docker-compose.yml"])
+def test_logs_are_limited_and_postgres_has_enough_locks(file: str) -> None:
+    services = yaml.safe_load((ROOT / file).read_text())["services"]
+    assert all(service["logging"]["options"]["max-size"] for service in services.values())
+    assert "max_locks_per_transaction=256" in services["postgres"]["command"]
+
+
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES))
+def test_every_service_that_reads_settings_receives_the_modules_and_variables_of_the_shop(name: str) -> None:
+    service = SERVICES[name]
+    reads_settings = name not in {"secrets", "logins", "simulator"}
+    [directory] = re.findall(r"RUN sh \S+add_shop_packages.sh \S+ (\S+)", (ROOT / "Dockerfile").read_text())
+    assert ("ORDERWRIGHT_CONFIG" in service["environment"]) == reads_settings
+    assert (f"${{SHOP_DIR:-./deploy/compose/shop}}:{directory}:ro" in service["volumes"]) == reads_settings
+    assert any((ROOT / with_defaults(file)).is_file() for file in service["env_file"]) == reads_settings
+
+
+def test_the_override_without_etcd_covers_every_service_that_uses_it() -> None:
+    override = yaml.load((ROOT / "deploy/compose/without-etcd.yml").read_text(), yaml.BaseLoader)["services"]
+    for section, key in (("depends_on", "etcd"), ("environment", "ORDERWRIGHT_COORDINATION_URL")):
+        users = [name for name, service in SERVICES.items() if key in service.get(section, {})]
+        assert "worker" in users
+        assert all(key in override[name][section] for name in users)
 
 
 @pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "cli"}))
@@ -87,7 +123,7 @@ def test_roles_have_health_checks_and_time_to_drain(name: str) -> None:
 
 def test_volumes_are_declared_and_used() -> None:
     used = {mount.split(":")[0] for service in SERVICES.values() for mount in service.get("volumes", [])}
-    assert {mount for mount in used if not mount.startswith((".", "${SETTINGS_FILE"))} == COMPOSE["volumes"].keys()
+    assert {mount for mount in used if not mount.startswith((".", "${"))} == COMPOSE["volumes"].keys()
 
 
 def test_services_that_need_settings_start_only_on_request() -> None:
@@ -168,15 +204,6 @@ def test_logins_have_least_privilege_and_support_password_rotation(
             assert dict(zip(urls, can_insert, strict=True)) == {"writer": True, "projector": False}
     finally:
         drop_roles(database, names.values())
-
-
-def load_script(name: str) -> Any:
-    spec = importlib.util.spec_from_file_location(name, ROOT / "deploy" / "compose" / f"{name}.py")
-    assert spec is not None
-    assert spec.loader is not None
-    script = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(script)
-    return script
 
 
 def write_url(directory: Path, url: str) -> None:

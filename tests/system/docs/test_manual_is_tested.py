@@ -63,7 +63,12 @@ TESTED = {
         "faults/drill/postgres.py",
         "system/docs/test_etcd.py",
     ),
-    "docs/operations/containers.md": (6, "system/docs/test_containers.py", "system/deploy/test_one_process_compose.py"),
+    "docs/operations/containers.md": (
+        7,
+        "system/docs/test_containers.py",
+        "system/deploy/test_compose_shop.py",
+        "system/deploy/test_one_process_compose.py",
+    ),
     "docs/operations/monitoring.md": (1, "system/deploy/test_one_server.py"),
     "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py", "system/docs/test_rehearsals.py"),
     "docs/operations/processes.md": (
