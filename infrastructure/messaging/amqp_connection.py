@@ -33,6 +33,7 @@ from orderwright.infrastructure.messaging.connection import (
     OnMessage,
     Untyped,
 )
+from orderwright.infrastructure.messaging.hardening import RawMessage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import Arguments, queue_arguments
 
@@ -41,11 +42,17 @@ FAILURE_TTL_S = 15.0
 _failed_at: dict[str, float] = {}
 
 
+class RawAmqpMessage(pyamqp.Message, RawMessage):
+    """A raw message from RabbitMQ."""
+
+
 class Channel(pyamqp.Channel):
     """A channel that never decodes message bodies.
 
     The sender chooses the text encoding and could choose a slow one: decoding 32 MB of punycode takes hours.
     """
+
+    Message = RawAmqpMessage
 
     def __init__(self, *args: Untyped, **kwargs: Untyped) -> None:
         super().__init__(*args, **kwargs, auto_decode=False)

@@ -1,15 +1,19 @@
-"""Protect the kombu messaging library from malicious messages, and validate messages before parsing them.
+"""Protect Orderwright's consumers from malicious messages, and validate messages before parsing them.
 
-Importing this module disables two kombu features for the whole process. Orderwright needs neither of them:
+Orderwright's channels create `RawMessage` objects, which lack two features of the kombu library:
 
 - Automatic decompression, which can expand a 1 MB message to 1 GB before any validation.
-- Unsafe serializers such as pickle, which can execute code from a message.
+- Deserialization, which can execute code from a message, as pickle does.
+
+kombu's global registries stay unchanged, because the shop's own code, such as Celery, uses them in the same process.
 """
 
 from collections.abc import Callable
+from typing import Any, NoReturn
 
-import kombu.compression
-import kombu.serialization
+from kombu.exceptions import ContentDisallowed
+from kombu.message import Message
+from kombu.transport import virtual
 
 from orderwright.application.ports.messaging import Inbound
 
@@ -19,17 +23,19 @@ COMPRESSED = {"gzip", "x-gzip", "compress", "deflate", "zlib", "br", "bz2", "bzi
 Check = Callable[[Inbound], str | None]
 
 
-def harden_kombu() -> None:
-    kombu.compression._decoders.clear()  # noqa: SLF001 - there is no public way
-    registry = kombu.serialization.registry
-    for name in ("pickle", "yaml", "msgpack", "application/data", "application/text"):
-        content_type = registry.name_to_type.get(name)
-        for table in (registry._encoders, registry._decoders):  # noqa: SLF001 - `unregister` raises if it is missing
-            table.pop(name, None)
-            table.pop(content_type, None)
-        if content_type is not None:
-            registry.type_to_name.pop(content_type, None)
-            registry.name_to_type.pop(name, None)
+class RawMessage(Message):
+    """A message whose body stays as it arrived. List it after the transport's message class among the bases."""
+
+    def __init__(self, *, headers: dict[str, Any] | None = None, **arguments: Any) -> None:  # noqa: ANN401
+        super().__init__(**arguments)  # kombu would decompress the body if it saw the header `compression`
+        self.headers = headers or {}
+
+    def decode(self) -> NoReturn:
+        raise ContentDisallowed("Orderwright does not use kombu's serializers; parse `body` as JSON")
+
+
+class RawVirtualMessage(virtual.Message, RawMessage):
+    """A raw message of the PostgreSQL or in-memory transport."""
 
 
 def json_only(limit: int, deliveries: int = 20) -> Check:
@@ -56,6 +62,3 @@ def json_only(limit: int, deliveries: int = 20) -> Check:
 def accept_all(_inbound: Inbound) -> str | None:
     """Accept every message. Used by the dead-letter consumer."""
     return None
-
-
-harden_kombu()

@@ -14,6 +14,7 @@ from kombu.transport import memory
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.connection import NonBlockingTransport, Untyped, VirtualConnection
+from orderwright.infrastructure.messaging.hardening import RawVirtualMessage
 
 
 class QueueRegistry:
@@ -35,6 +36,7 @@ class QueueRegistry:
 
 
 class Channel(memory.Channel):
+    Message = RawVirtualMessage
     do_restore = True
 
     def __init__(self, connection: Untyped, **kwargs: Untyped) -> None:

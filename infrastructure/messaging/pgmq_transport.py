@@ -13,10 +13,10 @@ from math import inf
 from queue import Empty
 from time import monotonic
 
+import kombu.message
 import kombu.transport.pgmq as kombu_pgmq
 import orjson
 import psycopg
-from kombu.message import Message
 from kombu.transport import virtual
 from pgmq import PGMQueue
 from psycopg.sql import SQL, Identifier, Literal
@@ -25,7 +25,7 @@ from psycopg.types.json import Jsonb
 from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.messaging.connection import NonBlockingTransport, Untyped, VirtualConnection
-from orderwright.infrastructure.messaging.hardening import MALFORMED
+from orderwright.infrastructure.messaging.hardening import MALFORMED, RawVirtualMessage
 from orderwright.infrastructure.messaging.pgmq_database import SingleConnectionPool
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
@@ -77,6 +77,8 @@ def parse_envelope(text: str, *, limit: int) -> dict[str, Untyped]:
 
 class Channel(kombu_pgmq.Channel):
     """A channel that batches sends and acknowledgements. `basic_publish` buffers messages until `flush`."""
+
+    Message = RawVirtualMessage
 
     def __init__(self, connection: Untyped, **kwargs: Untyped) -> None:
         super().__init__(connection, **kwargs)  # type: ignore[no-untyped-call]
@@ -152,7 +154,7 @@ class Channel(kombu_pgmq.Channel):
         }
         self.connection._deliver(envelope, queue)  # noqa: SLF001 - kombu's transports call it so
 
-    def acknowledge(self, messages: Sequence[Message]) -> None:
+    def acknowledge(self, messages: Sequence[kombu.message.Message]) -> None:
         for queue, done in _by_queue(messages).items():
             ids = [message.delivery_info["pgmq_msg_id"] for message in done]
             with self.link.connection() as connection:
@@ -178,11 +180,11 @@ class Channel(kombu_pgmq.Channel):
         """Restart the visibility timeout of all unacknowledged messages."""
         self._set_visibility(self._unacknowledged(), self.visibility_timeout)
 
-    def _unacknowledged(self) -> list[Message]:
+    def _unacknowledged(self) -> list[kombu.message.Message]:
         self.qos._flush()  # noqa: SLF001 - acknowledged ones are only marked until the next append
         return list(self.qos._delivered.values())  # noqa: SLF001
 
-    def _set_visibility(self, messages: Sequence[Message], seconds: int) -> None:
+    def _set_visibility(self, messages: Sequence[kombu.message.Message], seconds: int) -> None:
         for queue, held in _by_queue(messages).items():
             ids = [message.delivery_info["pgmq_msg_id"] for message in held]
             with self.link.connection() as connection:
@@ -301,10 +303,10 @@ class PgmqConnection(VirtualConnection):
             return messages
         return []
 
-    def acknowledge(self, messages: Sequence[Message]) -> None:
+    def acknowledge(self, messages: Sequence[kombu.message.Message]) -> None:
         self.channel.acknowledge(messages)
 
-    def deliveries(self, message: Message) -> int:
+    def deliveries(self, message: kombu.message.Message) -> int:
         return int(message.delivery_info["read_ct"])
 
     def heartbeat(self) -> None:
@@ -356,8 +358,8 @@ def _malformed(text: str) -> dict[str, Untyped]:
     }
 
 
-def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
-    groups: dict[str, list[Message]] = defaultdict(list)
+def _by_queue(messages: Sequence[kombu.message.Message]) -> dict[str, list[kombu.message.Message]]:
+    groups: dict[str, list[kombu.message.Message]] = defaultdict(list)
     for message in messages:
         groups[message.delivery_info["pgmq_queue"]].append(message)
     return groups

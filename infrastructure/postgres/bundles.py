@@ -8,8 +8,8 @@ import msgspec
 
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Recipe, Recipes
+from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
-from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("bundles")

@@ -22,6 +22,7 @@ from psycopg_pool import ConnectionPool, PoolTimeout
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Poison, StoreUnavailable
 from orderwright.infrastructure import postgres_failover
+from orderwright.infrastructure.postgres.array_parameters import register_array_dumpers
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from orderwright.infrastructure.tls_warning import warn_if_database_unverified
 
@@ -116,6 +117,7 @@ def configure_session(connection: Connection, session: Mapping[str, str], *, pri
     from `pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True. A URL option overrides
     this (see `session_pid`).
     """
+    register_array_dumpers(connection)
     dsn_options = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
     settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in dsn_options}
     arguments = [list(settings), list(settings.values()), postgres_failover.session_pid(connection)]

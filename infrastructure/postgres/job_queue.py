@@ -17,8 +17,8 @@ from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.process.steps.job_dependencies import JobFilter
+from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Database, column_arrays, fetch_all, transaction
-from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 

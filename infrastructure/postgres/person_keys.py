@@ -10,8 +10,8 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import MAX_NAME_HASHES, KeyRow
 from orderwright.domain.process import order_stream
+from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
-from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("person_keys")

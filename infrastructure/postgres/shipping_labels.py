@@ -6,8 +6,8 @@ This module also stores the shipment IDs that shipping services such as EasyPost
 from collections.abc import Mapping
 
 from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Database
-from orderwright.infrastructure.postgres.event_rows import Texts
 
 _ADD_FILES = """SELECT store_label_files(
     %(keys)b, %(owners)b, %(media_types)b, %(ciphertexts)b::bytea[], %(retention_days)s::integer)"""

@@ -15,8 +15,8 @@ import structlog
 from psycopg import errors as pg
 
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
+from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all, transaction
-from orderwright.infrastructure.postgres.event_rows import Integers, Texts
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 

@@ -15,6 +15,7 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Lea
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
+from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.audit_tables import PostgresAuditTables
 from orderwright.infrastructure.postgres.bundles import PostgresBundles
 from orderwright.infrastructure.postgres.database import (
@@ -26,7 +27,7 @@ from orderwright.infrastructure.postgres.database import (
     with_timeout,
 )
 from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
-from orderwright.infrastructure.postgres.event_rows import AppendCall, Integers, Texts, decode_rows
+from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings

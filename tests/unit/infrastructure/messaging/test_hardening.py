@@ -1,40 +1,45 @@
-"""Tests for disabling unsafe kombu features, and for the `Waker` that consumers use."""
+"""Tests for the messages of Orderwright's channels, and for the `Waker` that consumers use."""
 
+import pickle
 import select
 import threading
+from types import SimpleNamespace
 
+import amqp
 import kombu.compression
-import kombu.serialization
 import pytest
+from kombu.exceptions import ContentDisallowed
 
-from orderwright.infrastructure.messaging.hardening import harden_kombu
+from orderwright.infrastructure.messaging import amqp_connection, memory_connection, pgmq_transport
 from orderwright.infrastructure.sockets.self_pipe import Waker
 
-
-@pytest.mark.parametrize("name", ["gzip", "application/x-gzip", "bzip2", "lzma", "zstd"])
-def test_nothing_is_decompressed(name: str) -> None:
-    with pytest.raises(KeyError):
-        kombu.compression.decompress(b"", name)
+TRANSPORTS = [amqp_connection, memory_connection, pgmq_transport]
 
 
-@pytest.mark.parametrize("name", ["pickle", "yaml", "msgpack"])
-def test_unsafe_serializers_are_removed(name: str) -> None:
-    with pytest.raises(kombu.serialization.SerializerNotInstalled):
-        kombu.serialization.dumps({}, serializer=name)
+def receive(transport, body, content_type, headers):
+    if transport is amqp_connection:
+        raw = amqp.Message(body, content_type=content_type, application_headers=headers)
+        raw.delivery_info = {"delivery_tag": 1}
+    else:
+        raw = {"body": body, "content-type": content_type, "headers": headers, "properties": {"delivery_tag": 1}}
+    return transport.Channel.Message(raw, channel=SimpleNamespace(decode_body=lambda body, _encoding: body))
 
 
-@pytest.mark.parametrize(
-    "content_type", ["application/x-python-serialize", "application/x-yaml", "application/x-msgpack"]
-)
-def test_unsafe_content_types_are_rejected(content_type: str) -> None:
-    with pytest.raises(kombu.serialization.ContentDisallowed):
-        kombu.serialization.loads(b"", content_type, "binary", accept={"json"})
+@pytest.mark.parametrize("transport", TRANSPORTS)
+@pytest.mark.parametrize("name", ["gzip", "bzip2", "lzma"])
+def test_nothing_is_decompressed(transport, name) -> None:
+    body, method = kombu.compression.compress(b"{}", name)
+    message = receive(transport, body, "application/json", {"compression": method})
+    assert message.body == body
+    assert message.headers == {"compression": method}
 
 
-def test_hardening_is_idempotent() -> None:
-    harden_kombu()
-    harden_kombu()
-    assert kombu.serialization.dumps({}, serializer="json")[2] == "{}"
+@pytest.mark.parametrize("transport", TRANSPORTS)
+def test_nothing_is_unpickled_even_if_the_consumer_accepts_pickle(transport) -> None:
+    message = receive(transport, pickle.dumps({}), "application/x-python-serialize", {})
+    message.accept = {"application/x-python-serialize"}
+    with pytest.raises(ContentDisallowed):
+        _ = message.payload
 
 
 def test_waker_coalesces_multiple_calls() -> None:
