@@ -15,6 +15,7 @@ from orderwright.domain.errors import Misconfigured, Unavailable
 from orderwright.domain.event import Event
 from orderwright.entrypoints.client.client import Client, Milestone
 from orderwright.entrypoints.client.http_transport import MAX_IDLE_CONNECTIONS
+from orderwright.entrypoints.client.redirection import calling_module
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -40,6 +41,8 @@ class AsyncClient:
     Await each method, and iterate over `events` with `async for`. Up to 16 calls run at a time, on the client's own
     threads. Another call waits for a thread for at most the client's timeout, and then raises `Transient`. `wait_for`
     and `events` need no thread between their polls. Cancelling a task does not undo a call that has started.
+
+    At module level, write `AsyncClient(Client.connect(lazy=True))`. The client works with any event loop.
     """
 
     def __init__(self, client: Client) -> None:
@@ -54,17 +57,21 @@ class AsyncClient:
         token: str | None = None,
         timeout: float = 30.0,  # noqa: ASYNC109 - the same argument as in `Client`
         by: str = "program",
+        lazy: bool = False,
     ) -> Self:
         """Connect like `Client.connect`. Close the client, or write `async with await AsyncClient.connect()`."""
         executor = ThreadPoolExecutor(1, thread_name_prefix="orderwright-connect")
-        future = executor.submit(Client.connect, url, token=token, timeout=timeout, by=by)
+        future = executor.submit(Client.connect, url, token=token, timeout=timeout, by=by, lazy=lazy)
         try:
-            return cls(await asyncio.wrap_future(future))
+            client = await asyncio.wrap_future(future)
         except asyncio.CancelledError:
             executor.submit(_close_abandoned, future)
             raise
         finally:
             executor.shutdown(wait=False)
+        if client._redirection:
+            client._redirection.creator = calling_module()  # the connecting thread cannot see the caller
+        return cls(client)
 
     submit = _derive(Client.submit)
     submit_many = _derive(Client.submit_many)

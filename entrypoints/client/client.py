@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
+from functools import cache
 from inspect import iscoroutinefunction
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, Protocol, Self, TypeVar, cast
@@ -31,6 +32,7 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, S
 from orderwright.domain.event import Event
 from orderwright.domain.returns import ReturnStatus
 from orderwright.entrypoints.client.order_batches import order_batches
+from orderwright.entrypoints.client.redirection import Redirection
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -70,7 +72,7 @@ class Client:
     timeout, `CommandRefused` for an invalid argument, and `PermissionDenied` if the API token does not allow the call.
     """
 
-    def __init__(self, create_transport: Callable[[], Transport], timeout: float) -> None:
+    def __init__(self, create_transport: Callable[[], Transport], timeout: float, *, lazy: bool = False) -> None:
         if not 0 < timeout < inf:
             raise Misconfigured(f"`timeout` must be a positive number of seconds, not {timeout!r}")
         self._create_transport = create_transport
@@ -78,6 +80,9 @@ class Client:
         self._closed = False
         # By process ID. A child keeps its parent's transport, because closing it would end the parent's sessions.
         self._transports: dict[int, Transport] = {}
+        self._redirection: Redirection[Client] | None = None
+        if lazy:
+            return
         transport = self._transport()
         try:
             transport.connect(timeout)
@@ -87,7 +92,13 @@ class Client:
 
     @classmethod
     def connect(
-        cls, url: str | None = None, *, token: str | None = None, timeout: float = 30.0, by: str = "program"
+        cls,
+        url: str | None = None,
+        *,
+        token: str | None = None,
+        timeout: float = 30.0,
+        by: str = "program",
+        lazy: bool = False,
     ) -> Self:
         """Connect to an existing installation.
 
@@ -107,6 +118,8 @@ class Client:
             timeout: The maximum duration of each call, in seconds. Over HTTP, it limits connecting and each wait for
                 data.
             by: The actor to record in events and the audit log. The HTTP API records the token's name instead.
+            lazy: Read the settings and connect on the first call, which then raises the errors below. Use it at module
+                level, so that your program can start while the database is down.
 
         Returns:
             A client. Close it, or use it in a `with` statement.
@@ -117,7 +130,10 @@ class Client:
         """
         from orderwright.entrypoints.client.connection import transport_factory
 
-        return cls(transport_factory(url, token, by), timeout)
+        factory = cache(lambda: transport_factory(url, token, by))
+        client = cls(lambda: factory()(), timeout, lazy=True) if lazy else cls(factory(), timeout)  # noqa: PLW0108
+        client._redirection = Redirection(url, lambda: Client.connect(timeout=timeout, by=by))  # noqa: SLF001
+        return client
 
     @classmethod
     def from_runtime(cls, runtime: "Runtime", *, timeout: float = 30.0, by: str = "program") -> Self:
@@ -530,5 +546,7 @@ class Client:
         """Return this process's transport. It uses no lock, because a fork could copy a lock while it is held."""
         if self._closed:
             raise Misconfigured("the client is closed; create another with Client.connect()")
+        if self._redirection and (substitute := self._redirection.substitute()):
+            return substitute._transport()  # noqa: SLF001 - the same class
         pid = os.getpid()
         return self._transports.get(pid) or self._transports.setdefault(pid, self._create_transport())

@@ -17,6 +17,7 @@ from orderwright.application.payments.commands import RefundOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
+from orderwright.entrypoints.client.redirection import Redirection
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -33,6 +34,7 @@ class OrderDesk:
         self._runtime = runtime
         self._handler = runtime.handler()
         self._by = by
+        self._redirection: Redirection[OrderDesk] | None = None
 
     @classmethod
     def connect(cls, url: str | None = None, *, by: str = "program") -> Self:
@@ -53,10 +55,12 @@ class OrderDesk:
 
         runtime = open_runtime(database_url=url)
         try:
-            return cls(runtime, by=by)
+            desk = cls(runtime, by=by)
         except BaseException:
             runtime.close()
             raise
+        desk._redirection = Redirection(url, lambda: OrderDesk.connect(by=by))
+        return desk
 
     def execute(self, command: Command, *, key: str = "", dry_run: bool = False) -> CommandResult:
         """Run a command.
@@ -74,6 +78,8 @@ class OrderDesk:
             CommandRefused: An argument is invalid, or a business rule forbids the command.
             StoreUnavailable: The database did not respond. Retry with the same key.
         """
+        if self._redirection and (substitute := self._redirection.substitute()):
+            return substitute.execute(command, key=key, dry_run=dry_run)
         return self._handler.execute(command, actor=self._by, key=str(key or ""), dry_run=dry_run)
 
     def cancel(
@@ -250,6 +256,8 @@ class OrderDesk:
             CommandRefused: The timeout expired and the projection is stopped.
             StoreUnavailable: The timeout expired for another reason, or the database did not respond.
         """
+        if self._redirection and (substitute := self._redirection.substitute()):
+            return substitute.wait_for_projection(name, position, timeout_s=timeout_s)
         projections = self._runtime.maintenance.projections()
         return projections.wait([name], position, timeout_s=timeout_s, configured=projections.configured_names())
 

@@ -27,6 +27,7 @@ from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.input_types import Document, to_json
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
+from orderwright.entrypoints.client.redirection import Redirection
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -48,6 +49,7 @@ class OrderProducer:
 
     def __init__(self, door: "Transport") -> None:
         self._transport = door
+        self._redirection: Redirection[OrderProducer] | None = None
 
     @classmethod
     def connect(cls, url: str | None = None) -> Self:
@@ -68,7 +70,9 @@ class OrderProducer:
             Misconfigured: The URL or the settings are invalid, or the database lacks migrations or is not durable.
             StoreUnavailable: The database is unreachable.
         """
-        return cls(open_transport(url))
+        producer = cls(open_transport(url))
+        producer._redirection = Redirection(None if url == "pgmq://" else url, OrderProducer.connect)
+        return producer
 
     def submit(self, order: Document) -> str:
         """Submit an order and wait until it is stored.
@@ -124,6 +128,8 @@ class OrderProducer:
         self.close()
 
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:
+        if self._redirection and (substitute := self._redirection.substitute()):
+            return list(substitute.submit_many(orders))
         validated = [_validate(order) for order in orders]
         valid = [document for document in validated if isinstance(document, bytes)]
         chunks = batches_by_bytes(valid, BATCH_SIZE, BATCH_BYTES, len)

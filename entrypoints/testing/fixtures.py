@@ -3,11 +3,13 @@
 import json
 import os
 from collections.abc import Iterator, Mapping
+from urllib.parse import urlsplit
 
 import pytest
 
 from orderwright.application.settings.loader import PREFIX, load
 from orderwright.entrypoints.bootstrap import Runtime, testing
+from orderwright.entrypoints.client.redirection import redirect_clients
 from orderwright.entrypoints.testing.pipeline import Pipeline
 
 
@@ -42,7 +44,7 @@ def orderwright_pipeline(
     tmp_path_factory: pytest.TempPathFactory,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Pipeline]:
-    """The real pipeline on an empty database, with fake services. `Client.connect()` also reaches it."""
+    """The real pipeline on an empty database, with fake services. Every client without a URL also reaches it."""
     directory = tmp_path_factory.mktemp("orderwright")
     config = directory / "orderwright.toml"
     for name in list(os.environ):
@@ -54,7 +56,10 @@ def orderwright_pipeline(
         config.write_text("".join(lines), encoding="utf-8")
         monkeypatch.setenv(f"{PREFIX}CONFIG", str(config))
         monkeypatch.setenv(f"{PREFIX}DATABASE_URL", url)  # takes precedence over the application's DATABASE_URL
-        with Runtime(load(environment={}, file=config)[0]) as runtime:
+        # An empty value keeps the application from setting the variable again, as `load_dotenv()` would.
+        monkeypatch.setenv(f"{PREFIX}API_URL", str(values.get("api_url") or ""))
+        database = urlsplit(url).path.removeprefix("/")
+        with Runtime(load(environment={}, file=config)[0]) as runtime, redirect_clients(database):
             yield Pipeline(runtime)
 
 

@@ -73,15 +73,15 @@ _EXPORTS = sorted(name for names in _EXPORTS_BY_MODULE.values() for name in name
 if not TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
     __all__ = list(_EXPORTS)
 
+    # Type checkers would accept any misspelled import if they saw this function.
+    def __getattr__(name: str) -> object:
+        from importlib import import_module
 
-def __getattr__(name: str) -> object:
-    from importlib import import_module
-
-    for module, names in _EXPORTS_BY_MODULE.items():
-        if name in names:
-            value = globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
-            return value
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        for module, names in _EXPORTS_BY_MODULE.items():
+            if name in names:
+                value = globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
+                return value
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:

@@ -28,7 +28,11 @@ from collections.abc import Mapping
 from typing import Any, TypedDict, assert_type
 
 from orderwright import AsyncClient, Client, OrderInput, OrderProducer, outbox
+from orderwright import Clientt  # wrong
 from orderwright.commands import HoldOrder
+from orderwright.commands import HoldOrderr  # wrong
+from orderwright.events import OrderPlacedd  # wrong
+from orderwright.models import Orderr  # wrong
 from orderwright.models import Order, OrderStatus
 
 
