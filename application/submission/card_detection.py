@@ -14,7 +14,7 @@ from orderwright.application.submission.schema import OrderSubmission
 
 FieldPath = tuple[str | int, ...]
 
-_ORDER_TEXT_FIELDS = ("note", "email", "phone", "gift_message", "channel")
+_ORDER_TEXT_FIELDS = ("note", "email", "phone", "gift_message", "channel", "shop", "language")
 _OPTIONAL_FIELDS = frozenset({*_ORDER_TEXT_FIELDS, "bill_to", "fees", "settled", "tags", "fields"})
 _PLAIN_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
@@ -53,7 +53,7 @@ _IBAN = re.compile(r"\b[A-Z]{2}\d\d(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b"
 
 
 def find_card(order: OrderSubmission) -> FieldPath | None:
-    """Return the path of the first field with card data, or None. Order IDs, SKUs and plain customer IDs are exempt."""
+    """Return the path of the first field with card data, or None. IDs are exempt, but a customer ID only if plain."""
     texts = dict(_free_text(order))
     if not _may_contain_card(_FIELD_SEPARATOR.join(texts.values())):
         return None
