@@ -3,6 +3,7 @@
 import ast
 import re
 from functools import cache
+from pathlib import Path
 
 from tests.kit.paths import ROOT
 
@@ -76,6 +77,8 @@ def test_the_guide_leads_to_tests_for_every_module_of_domain_and_application():
 
     def has_tests(module):
         folder = module.parent.relative_to(ROOT)
+        if folder.parts[0] == "application":  # a nested folder belongs to the subject that contains it
+            folder = Path(*folder.parts[:2])
         is_top_level = len(folder.parts) == 1
         pattern = f"test_{module.stem}.py" if is_top_level else "test_*.py"
         mirrored = [path for tier in ("unit", "integration") for path in (TESTS / tier / folder).glob(pattern)]

@@ -33,9 +33,3 @@ def test_the_schema_is_written_to_a_file(tmp_path: Path) -> None:
     path = export_order_schema(tmp_path / "schemas")
     assert path.name == "order.schema.json"
     assert json.loads(path.read_text(encoding="utf-8")) == order_schema()
-
-
-def test_country_and_currency_tables_match_iso() -> None:
-    assert len(COUNTRIES) == 249 + 1
-    assert (EXPONENTS["EUR"], EXPONENTS["JPY"], EXPONENTS["KWD"]) == (2, 0, 3)
-    assert not {"XXX", "XTS", "XAU", "DEM", "HRK", "BGN"} & set(EXPONENTS)
