@@ -22,7 +22,7 @@ from orderwright.application.projections.query_interface import AttentionRow, Pr
 from orderwright.application.queries.display_formatting import describe_service, describe_step
 from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.event_summary_formatting import format_count, format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Condition, Kind
@@ -87,7 +87,8 @@ class AttentionQuery:
         if kind in {None, Kind.OVERDUE_DELIVERY}:
             rows += [row for row in self.overdue().items(self.models) if not cursor or _sort_key(row) < cursor]
             rows.sort(key=_sort_key, reverse=True)
-        breakers = self._breaker_items() if not after and kind in {None, Kind.BREAKER} else ()
+        lists_services = not after and kind in {None, Kind.BREAKER}
+        breakers = [*self._breaker_items(), *self._outage_items()] if lists_services else []
         completed = [self._with_payment_link(self._with_possible_actions(row)) for row in rows[:limit]]
         items = [*breakers, *(_item(row, stall, self.suppliers) for row in completed)]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
@@ -96,7 +97,7 @@ class AttentionQuery:
         """Return the number of items of each kind that has any."""
         counts = self.models.attention_counts(stalled=self.stall() is not None)
         counts[Kind.OVERDUE_DELIVERY] = len(self.overdue().items(self.models))
-        counts[Kind.BREAKER] = len(self._tripped_or_forced())
+        counts[Kind.BREAKER] = len(self._tripped_or_forced()) + len(self.breakers.outages())
         return {kind: counts[kind] for kind in Kind if counts.get(kind)}
 
     def lag_s(self) -> float:
@@ -135,12 +136,30 @@ class AttentionQuery:
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
 
+    def _outage_items(self) -> Iterator[AttentionItem]:
+        for name, outage in self.breakers.outages().items():
+            service = _service_name(name)
+            show = Action(ActionName.SHOW_ORDER, outage.order_id)
+            since = format_time(outage.since)
+            waiting = f"{outage.error}; {format_count(outage.jobs, 'job')} waiting"
+            yield AttentionItem(
+                kind=Kind.BREAKER,
+                key=name,
+                problem=f"All calls to {service} have failed since {since}: {waiting}",
+                action=f"Check {service} and this order; the workers retry automatically.",
+                actions=(show,),
+                command=show.command,
+                since=outage.since,
+                order_id=decode_id(outage.order_id),
+                detail=f"closed, but all calls have failed since {since}: {waiting}",
+            )
+
     def _breaker_items(self) -> Iterator[AttentionItem]:
         for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
             prefix, _, subject = name.partition(":")
-            service = describe_service(name) if subject else f"the {name} service"
+            service = _service_name(name)
             advice = f"Check {service}; the breaker closes automatically when it recovers."
             if breaker.forced:
                 advice = "Return the breaker to automatic control."
@@ -160,6 +179,10 @@ class AttentionQuery:
                 since=breaker.since,
                 detail=state,
             )
+
+
+def _service_name(dependency: str) -> str:
+    return describe_service(dependency) if ":" in dependency else f"the {dependency} service"
 
 
 def _describe(breaker: BreakerView, operator: str) -> str:

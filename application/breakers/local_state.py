@@ -13,7 +13,8 @@ too old. The breaker opens if either rule applies:
 - Low traffic: no call has succeeded for a set time, and the latest failures involve at least two customer orders.
 
 The low-traffic rule detects an outage even in a shop that gets only a few orders per hour. The rule requires two orders
-so that one faulty order cannot open the breaker and block all other orders.
+so that one faulty order cannot open the breaker and block all other orders. `service_health` covers an outage that
+affects only one order.
 
 Times are seconds on a monotonic clock.
 """
@@ -27,7 +28,7 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
-from orderwright.domain.process.core.jobs import Job
+from orderwright.domain.process.core.jobs import Job, JobKey
 
 MAX_TRACKED_ORDERS = 10
 JobId = tuple[object, int]
@@ -154,6 +155,7 @@ class LocalBreakerState:
         self.debt = 0  # the number of requests made in excess of the granted tokens
         self._successes_by_slot: Counter[int] = Counter()
         self._reported_outage_start: float | None = None
+        self._last_failed_retry: tuple[JobKey, int] | None = None
 
     @property
     def unsynced(self) -> bool:
@@ -240,10 +242,18 @@ class LocalBreakerState:
     def record_call(
         self, job: Job, *, failed: bool, slow: bool, began: float, now: float, slot: int
     ) -> TripReason | None:
-        """Add a call to the window, unless it began before the breaker entered its current state."""
+        """Add a call to the window, unless it began before the breaker entered its current state.
+
+        A job that keeps repeating its last attempt counts once. With a short backoff, it would otherwise open the
+        breaker alone, which suspends its retry deadline.
+        """
         with self._lock:
             if began < self._state_observed_at:
                 return None
+            failed_retry = (job.key, job.attempts) if failed and job.suspects_outage else None
+            if failed_retry and failed_retry == self._last_failed_retry:
+                return None
+            self._last_failed_retry = failed_retry
             if not failed and self.breaker.state is State.CLOSED:
                 self._successes_by_slot[slot] += 1
             return self._window.add(now, order_id=job.key.order_id, failed=failed, slow=slow)

@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from orderwright.application.breakers.outliers import FailingOrder
+from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 
 NEVER = datetime(1970, 1, 1, tzinfo=UTC)
@@ -245,6 +246,19 @@ class Transition:
     process: str
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outage:
+    """No call to a service has succeeded after `since`, and `jobs` failed jobs wait for a retry.
+
+    `order_id` (encoded) and `error` describe one of these jobs.
+    """
+
+    since: datetime
+    jobs: int
+    order_id: str
+    error: str
+
+
 class BreakerStore(Protocol):
     """Storage for the shared circuit breakers. Every method may raise `StoreUnavailable`."""
 
@@ -262,6 +276,12 @@ class BreakerStore(Protocol):
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
         """Return the median calls per second over the last hour's non-empty slots, or 0 if there is too little data."""
+
+    def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
+        """Merge observations into the stored health of their services, and return the result."""
+
+    def outages(self, began_before: datetime) -> Mapping[str, Outage]:
+        """Return the current outages by service, regardless of the state of its breaker."""
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         """Count the due, unclaimed jobs of these steps, up to `limit`."""

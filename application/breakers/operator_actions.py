@@ -5,7 +5,16 @@ from dataclasses import KW_ONLY, dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
+from orderwright.application.breakers.model import (
+    Breaker,
+    BreakerStore,
+    Changed,
+    Force,
+    Limits,
+    Outage,
+    State,
+    Transition,
+)
 from orderwright.application.breakers.outage_retry_exemption import ExcludeOutageTime, no_outage_credit
 from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
@@ -13,6 +22,7 @@ from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
 MAX_BACKLOG_COUNT = 100_000
+REPORT_OUTAGE_AFTER = timedelta(seconds=30)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +69,13 @@ class BreakerControl:
         if names is None:
             names = sorted(self._names | {name for name, row in breakers.items() if row.forced or row.is_limited()})
         return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
+
+    def outages(self) -> dict[str, Outage]:
+        """Return the outages that affect too few orders to open the service's breaker."""
+        now, breakers = self.store.read()
+        reported = {name for name, row in breakers.items() if row.is_limited() or expire_override(row, now)[0].forced}
+        outages = self.store.outages(now - REPORT_OUTAGE_AFTER)
+        return {name: outages[name] for name in sorted(outages.keys() - reported)}
 
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
         """Return the recorded state transitions, newest first."""

@@ -17,6 +17,7 @@ from orderwright.application.breakers import model
 from orderwright.application.breakers import outage_retry_exemption as exemption
 from orderwright.application.breakers.local_state import LocalBreakerState, TripReason
 from orderwright.application.breakers.outliers import outliers
+from orderwright.application.breakers.service_health import ServiceHealth, ServiceHealthCache
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.concurrency.randomness import default_rng
@@ -72,6 +73,8 @@ class SharedBreakers:
         self._urgent = False
         self._store_unavailable = False
         self._time: tuple[datetime, float] = (model.NEVER, 0.0)
+        self._time_error_s = 0.0  # the most by which `_now` can be ahead of the database
+        self._health = ServiceHealthCache(store.merge_health)
 
     def set_limits(self, limits: model.Limits) -> None:
         """Apply new thresholds, keeping the recorded calls."""
@@ -86,6 +89,10 @@ class SharedBreakers:
     def outliers(self) -> frozenset[tuple[str, str]]:
         """Return the (service, order ID) pairs whose calls fail while other orders succeed."""
         return self._outliers
+
+    def suspects_outage(self, dependency: str, job: Job, /) -> bool:
+        """Return whether the job has failed before, and no call to the service is known to have succeeded since."""
+        return job.failing_since is not None and not self._health.get(dependency).has_succeeded_since(job.failing_since)
 
     def refresh(self) -> None:
         """Reload the shared state if due. Reload sooner after a failed call, since the breaker may already be open."""
@@ -158,6 +165,7 @@ class SharedBreakers:
         failed = _is_failure(error)
         slow = elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s)
         self._urgent = self._urgent or failed
+        self._record_health(local.breaker.dependency, elapsed_s, failed=failed)
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
             succeeded, order_id = not (failed or slow), job.key.order_id
@@ -176,6 +184,15 @@ class SharedBreakers:
             run_blocking(lambda: self._trip(local, tripped))
         elif isinstance(error, errors.Unavailable) and (since := local.take_outage_start()) is not None:
             run_blocking(lambda: self._restore_attempts(local, since))
+
+    def _record_health(self, dependency: str, elapsed_s: float, *, failed: bool) -> None:
+        if self._time[0] == model.NEVER:
+            return
+        if failed:
+            self._health.record(dependency, ServiceHealth(failing_since=self._now()))
+        else:
+            earliest_start = self._now() - timedelta(seconds=elapsed_s + self._time_error_s)
+            self._health.record(dependency, ServiceHealth(succeeded_at=earliest_start))
 
     # --- Writing shared state ---
 
@@ -275,11 +292,13 @@ class SharedBreakers:
         for local in self._local_states.values():
             if local.breaker.needs_backlog_check(self._now()):
                 self._check_backlog(local)
+        self._health.sync(self._clock())
 
     def _reload(self) -> None:
         """Load all breakers and the current time from the store."""
         requested_at = self._clock()
         at, shared = self._store.read()
+        self._time_error_s = self._clock() - requested_at
         self._time = (at, requested_at)
         for name in shared:
             self._local_state(name)

@@ -44,6 +44,9 @@ class Breakers(Grants, Protocol):
     def outliers(self) -> frozenset[tuple[str, str]]:
         """Return the (service, order ID) pairs that fail while other orders succeed. These do use up attempts."""
 
+    def suspects_outage(self, dependency: str, job: Job, /) -> bool:
+        """Return whether the job has failed before, and no call to the service is known to have succeeded since."""
+
 
 class AllClosed:
     """Null implementation of `Breakers` whose breakers never open."""
@@ -70,3 +73,7 @@ class AllClosed:
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         return frozenset()
+
+    def suspects_outage(self, dependency: str, job: Job, /) -> bool:
+        del dependency, job
+        return False

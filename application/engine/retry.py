@@ -10,6 +10,9 @@ A failure does not count toward the job's retry limit in these cases:
 - The service rejected the call because of a rate limit or insufficient funds.
 - The worker is already retrying too many calls to the service, and therefore postpones this retry.
 - The service's circuit breaker has tripped, and calls for other orders are failing too.
+- It is the job's last attempt, and no call to the service has succeeded since the job first failed. This covers an
+  outage with too few orders to trip the breaker. It ends at the retry deadline, and does not apply to an attempt limit
+  that the operator has set.
 """
 
 from collections.abc import Callable, Mapping
@@ -65,12 +68,16 @@ class GiveUp:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
-    """Allow `attempts` tries within `deadline_s` of the first failure, backing off from `base_s` to `cap_s`."""
+    """Allow `attempts` tries within `deadline_s` of the first failure, backing off from `base_s` to `cap_s`.
+
+    With `waits_for_recovery`, a job repeats its last attempt until the deadline while the worker suspects an outage.
+    """
 
     attempts: int = 8
     base_s: float = 0.5
     cap_s: float = 60.0
     deadline_s: float = 86_400.0
+    waits_for_recovery: bool = False
 
     def wait(self, attempts: int, random: Callable[[], float], at_least_s: float | None = None) -> timedelta:
         """Return the delay after `attempts` tries. `random` returns a value in [0, 1)."""
@@ -80,8 +87,10 @@ class RetryPolicy:
 
     def is_exhausted(self, job: Job, now: datetime) -> bool:
         """Return whether the job has exhausted its attempts or passed its deadline."""
-        age_s = (now - job.failing_since).total_seconds() if job.failing_since else 0.0
-        return job.attempts >= self.attempts or age_s > self.deadline_s
+        return job.attempts >= self.attempts or self.is_past_deadline(job, now)
+
+    def is_past_deadline(self, job: Job, now: datetime) -> bool:
+        return job.failing_since is not None and (now - job.failing_since).total_seconds() > self.deadline_s
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,14 +127,7 @@ class RetryDecider:
             return self._postpone(error, job)
         if isinstance(error, errors.OutcomeUnknown) and error.may_duplicate:
             return self._repeat_once(error, job, now)
-        dependency = dependency_of(job)
-        is_outlier = (dependency, job.key.order_id) in self.outliers
-        remembered = isinstance(error, errors.OutcomeUnknown) and error.remembered
-        during_outage = dependency in self.unhealthy and not is_outlier and not remembered
-        exempt = isinstance(error, errors.Unavailable) or during_outage
-        if not exempt and self.retries.of(job.key.step).is_exhausted(job, now):
-            return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
-        return self._retry(error, job, counts=not exempt)
+        return self._decide_on_failure(error, job, now)
 
     def crashed(self, job: Job) -> GiveUp | None:
         """Give up on a job that has crashed too many workers. Its external call may have taken effect."""
@@ -133,6 +135,22 @@ class RetryDecider:
             return None
         reason = f"workers crashed while processing this job, {job.crashes} times in a row"
         return GiveUp(reason=reason, unknown=job.key.step in DEPENDENCY)
+
+    def _decide_on_failure(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
+        """Count the attempt, unless an outage explains the failure."""
+        dependency = dependency_of(job)
+        is_outlier = (dependency, job.key.order_id) in self.outliers
+        remembered = isinstance(error, errors.OutcomeUnknown) and error.remembered
+        may_be_outage = not is_outlier and not remembered
+        if isinstance(error, errors.Unavailable) or (may_be_outage and dependency in self.unhealthy):
+            return self._retry(error, job, counts=False)
+        policy = self.retries.of(job.key.step)
+        if not policy.is_exhausted(job, now):
+            return self._retry(error, job, counts=True)
+        may_wait = policy.waits_for_recovery and not policy.is_past_deadline(job, now)
+        if may_wait and may_be_outage and job.suspects_outage:
+            return self._retry(error, job, counts=False)
+        return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
 
     def _repeat_once(self, error: errors.OutcomeUnknown, job: Job, now: datetime) -> Retry | GiveUp:
         """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""

@@ -105,7 +105,8 @@ class RetrySettings(BaseModel):
 
 
 RETRIES = {
-    "payment": RetrySettings(attempts=20, backoff_cap_s=300.0),
+    # The empty set marks these values as defaults, because an `attempts` that the operator sets is a strict limit.
+    "payment": RetrySettings.model_construct(set(), attempts=20, backoff_cap_s=300.0),
     "mail": RetrySettings(give_up_after_s=6 * 3_600.0),
 }
 

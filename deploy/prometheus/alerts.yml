@@ -35,11 +35,19 @@ groups:
         annotations:
           summary: "The {{ $labels.service }} service is failing, and its circuit breaker is open"
           runbook: docs/operations/runbook.md#orderwrightbreakeropen
+      - alert: OrderwrightServiceFailing
+        expr: max by (service) (orderwright_outage_jobs) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "All calls to the {{ $labels.service }} service fail, but they are too few to open its breaker"
+          runbook: docs/operations/runbook.md#orderwrightservicefailing
       - alert: OrderwrightCallsFailing
         expr: |
           sum by (service) (increase(orderwright_calls_total{outcome!~"ok|declined"}[5m])) > 5
           > 0.1 * sum by (service) (increase(orderwright_calls_total[5m]))
           unless on (service) orderwright_breaker_state{state="closed"} == 0
+          unless on (service) orderwright_outage_jobs > 0
         for: 10m
         labels: {severity: warning}
         annotations:

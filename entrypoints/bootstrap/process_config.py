@@ -92,12 +92,13 @@ def breaker_limits(settings: Settings) -> Limits:
 
 
 def retries(settings: Settings) -> RetryTable:
-    """Build the default retry policy and its overrides."""
+    """Build the default retry policy and its overrides. An attempt limit that the operator has set is strict."""
     common = RetryPolicy(
         attempts=settings.attempts,
         base_s=settings.backoff_s,
         cap_s=settings.backoff_cap_s,
         deadline_s=settings.give_up_after_s,
+        waits_for_recovery="attempts" not in settings.model_fields_set,
     )
     overrides = {
         name: RetryPolicy(
@@ -105,6 +106,7 @@ def retries(settings: Settings) -> RetryTable:
             base_s=rule.backoff_s or common.base_s,
             cap_s=rule.backoff_cap_s or common.cap_s,
             deadline_s=rule.give_up_after_s or common.deadline_s,
+            waits_for_recovery="attempts" not in rule.model_fields_set if rule.attempts else common.waits_for_recovery,
         )
         for name, rule in settings.retries.items()
     }

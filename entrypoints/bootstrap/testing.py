@@ -26,6 +26,7 @@ from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.workers.step_worker.mailbox import WakeUp
 
+DEFAULT_SETTINGS = {"attempts": 8}  # an explicit limit, so that a failing step does not wait for the end of an outage
 REQUIRED_SETTINGS = {
     "accept_data_loss": True,
     "call_threads": 0,

@@ -80,6 +80,7 @@ def pipeline_collector(runtime: Runtime) -> "Collector":
             steps=store.by_step(),
             paused=live.current().paused,
             breakers=attention.breakers.view(),
+            outages=attention.breakers.outages(),
             attention=attention.counts(),
             projections=projections.status(None),
             incoming_webhook_lag_s=store.webhooks.lag_s(),

@@ -51,7 +51,13 @@ def orderwright_pipeline(
         if name.startswith(PREFIX) and not name.startswith(f"{PREFIX}TEST_"):
             monkeypatch.delenv(name)
     with testing.temporary_database(orderwright_server, orderwright_template) as url:
-        values = {**orderwright_settings, **testing.REQUIRED_SETTINGS, "database_url": url, "data_dir": directory}
+        values = {
+            **testing.DEFAULT_SETTINGS,
+            **orderwright_settings,
+            **testing.REQUIRED_SETTINGS,
+            "database_url": url,
+            "data_dir": directory,
+        }
         lines = [f"{name} = {_toml(value)}\n" for name, value in values.items() if value is not None]
         config.write_text("".join(lines), encoding="utf-8")
         monkeypatch.setenv(f"{PREFIX}CONFIG", str(config))

@@ -12,7 +12,7 @@ import structlog
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from orderwright.application.breakers.model import State
+from orderwright.application.breakers.model import Outage, State
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.intake.outbox_interface import Outbox
@@ -37,6 +37,7 @@ class PipelineState:
     steps: Sequence[StepQueueStats]
     paused: frozenset[Step]
     breakers: Sequence[BreakerView]
+    outages: Mapping[str, Outage]
     attention: Mapping[Kind, int]
     projections: Sequence[ProjectionStatus]
     incoming_webhook_lag_s: float
@@ -104,6 +105,11 @@ def _breakers(state: PipelineState) -> Iterator[Metric]:
     forced = [(breaker.dependency, breaker.forced) for breaker in state.breakers]
     yield _gauge("breaker_state", "Whether the circuit breaker is in this state.", "service state", states)
     yield _gauge("breaker_forced", "Whether an operator overrides the circuit breaker.", "service", forced)
+    waiting = {breaker.dependency: 0 for breaker in state.breakers}
+    waiting |= {service: outage.jobs for service, outage in state.outages.items()}
+    yield _gauge(
+        "outage_jobs", "Jobs that wait for a failing service with a closed breaker.", "service", waiting.items()
+    )
 
 
 def _projections(state: PipelineState) -> Iterator[Metric]:

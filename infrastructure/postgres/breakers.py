@@ -12,9 +12,11 @@ from typing import Any
 
 from psycopg.rows import dict_row
 
-from orderwright.application.breakers.model import Breaker, Changed, Permit, State, Transition
+from orderwright.application.breakers.model import Breaker, Changed, Outage, Permit, State, Transition
 from orderwright.application.breakers.outliers import FailingOrder
+from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import jobs_calling
 from orderwright.infrastructure.postgres.database import Database, column_arrays, transaction
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
@@ -58,6 +60,23 @@ class PostgresBreakers:
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
         rows = self._database.rows(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s})
         return float(rows[0][0]) / slot_s if rows else 0.0
+
+    def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
+        rows = [(name, health.succeeded_at, health.failing_since) for name, health in observations.items()]
+        with self._database.connection() as connection:
+            merged = connection.execute(
+                _SQL["merge_health"], column_arrays(rows, "dependencies", "successes", "failures")
+            )
+            return {
+                name: ServiceHealth(succeeded_at=success, failing_since=failure) for name, success, failure in merged
+            }
+
+    def outages(self, began_before: datetime) -> Mapping[str, Outage]:
+        return {
+            name: Outage(since=since, jobs=jobs, order_id=order_id, error=error)
+            for name, since in self._database.rows(_SQL["failing_services"], {"before": began_before})
+            for jobs, order_id, error in self._database.rows(_SQL["failed_jobs"], filter_arguments(jobs_calling(name)))
+        }
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         rows = self._database.rows(_SQL["waiting"], {**filter_arguments(steps), "limit": limit})

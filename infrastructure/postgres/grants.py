@@ -67,6 +67,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "breakers": (_WRITE, ""),
     "breaker_transitions": (_APPEND, ""),
     "breaker_calls": (_ALL, ""),
+    "service_health": (_WRITE, ""),
     "leases": (_WRITE, _WRITE),
     "fences": (_WRITE, _WRITE),
     "settings_changes": (_APPEND, _READ),

@@ -14,6 +14,7 @@ greenlet prevents all other greenlets from running.
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Protocol
 
 import structlog
@@ -255,6 +256,9 @@ class CallDispatcher:
     def _execute(self, queued: call_pools.QueuedCall, caller: call_pools.Caller) -> None:
         call, lease = queued.call, queued.lease
         dependency = dependency_of(call.job)
+        # Ask before the call: a service that recovers during the call says nothing about this job.
+        if self._breakers.suspects_outage(dependency, call.job):
+            call = replace(call, job=call.job._replace(suspects_outage=True))
         caller.begin(call, self._clock())
         try:
             self._admit(dependency, call, lease)

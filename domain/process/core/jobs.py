@@ -87,7 +87,8 @@ class Job(NamedTuple):
 
     `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
     that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
-    `message` is the encrypted free text of the response that is delivered with the job.
+    `message` is the encrypted free text of the response that is delivered with the job. `suspects_outage` is also
+    set with a response: no call to the service succeeded between `failing_since` and the start of this call.
     """
 
     key: JobKey
@@ -97,6 +98,7 @@ class Job(NamedTuple):
     failing_since: datetime | None = None
     dependency: str = ""
     message: Note = ""
+    suspects_outage: bool = False
 
 
 class JobRow(NamedTuple):

@@ -208,7 +208,7 @@ _FIELDS = {
     "weight_g": "Weight",
     "size_cm": "Size",
 }
-_KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
+_KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service problem"}
 
 
 def status(name: str) -> str:

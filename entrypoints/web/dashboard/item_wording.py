@@ -33,6 +33,9 @@ def for_staff(item: AttentionItem) -> AttentionItem:
     if item.actions[0].name is ActionName.END_BREAKER_OVERRIDE:
         problem = f"Requests to {service} are paused or allowed manually"
         return replace(item, problem=problem, action="Ask an administrator to return them to automatic control.")
+    if item.actions[0].name is ActionName.SHOW_ORDER:
+        advice = "Orderwright retries them automatically. If that takes long, ask an administrator to check it."
+        return replace(item, problem=f"Requests to {service} are failing", action=advice)
     advice = "They resume automatically when it recovers. If that takes long, ask an administrator to check it."
     return replace(item, problem=f"Requests to {service} are paused or limited", action=advice)
 

@@ -77,3 +77,29 @@ FROM (
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
     LIMIT %(limit)s
 ) AS w
+
+-- name: merge_health
+-- Follows `ServiceHealth.merge`. A success in the future is dropped, because the clock has been set back.
+INSERT INTO service_health AS h (dependency, succeeded_at, failing_since)
+SELECT * FROM unnest(%(dependencies)s::text[], %(successes)s::timestamptz[], %(failures)s::timestamptz[]) ORDER BY 1
+ON CONFLICT (dependency) DO UPDATE
+SET (succeeded_at, failing_since) = (
+    SELECT s.at, (
+        SELECT min(f) FROM unnest(ARRAY[h.failing_since, excluded.failing_since]) AS f WHERE s.at IS NULL OR f > s.at)
+    FROM (
+        SELECT max(t) AS at FROM unnest(ARRAY[h.succeeded_at, excluded.succeeded_at]) AS t WHERE t <= clock_timestamp()
+    ) AS s)
+RETURNING h.dependency, h.succeeded_at, h.failing_since
+
+-- name: failing_services
+SELECT h.dependency, h.failing_since FROM service_health h WHERE h.failing_since < %(before)s
+
+-- name: failed_jobs
+-- A job keeps its last error after a successful poll, but not its failure times. A refused connection adds no time.
+SELECT count(*) OVER (), r.order_id, r.last_error
+FROM step_runs r
+WHERE r.state <> 'dead' AND r.step = ANY (%(steps)b::text[])
+  AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+  AND r.last_error IS NOT NULL AND (r.failed_at <> '{}' OR starts_with(r.last_error, 'Unavailable:'))
+ORDER BY r.failed_at[1], r.due_at
+LIMIT 1

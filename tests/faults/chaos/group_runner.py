@@ -108,7 +108,11 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
 
 def _check_invariants(run: Run, outcome: Outcome, allowed: AllowedAnomalies) -> None:
     evidence, verdict = judge_shop(
-        run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
+        run.shop,
+        allowed.errors,
+        letters=allowed.letters,
+        doubled_numbers=allowed.doubled_numbers,
+        attempts=run.row.attempts,
     )
     outcome.counts = count_outcomes(evidence, f"{run.row.number}-")
     outcome.verdict = {True: "valid", False: "broken", None: "unknown"}[verdict.valid]
@@ -135,7 +139,11 @@ def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: All
             run.shop.is_idle, within_s=IDLE_TIMEOUT_S
         )
         evidence, verdict = judge_shop(
-            run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
+            run.shop,
+            allowed.errors,
+            letters=allowed.letters,
+            doubled_numbers=allowed.doubled_numbers,
+            attempts=run.row.attempts,
         )
         outcome.retryable = recovered and verdict.valid is True
     except Exception as secondary_error:  # noqa: BLE001 - must not hide the original error

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+from orderwright.application.settings.startup_settings import Settings
 from tests.faults.chaos.matrix import UnsupportedEnvironment
 from tests.faults.chaos.run import SCALE
 from tests.kit.deployment.deployment import NO_MANUAL_REVIEW, ROLES, Deployment, DeploymentConfig, start_deployment
@@ -33,6 +34,10 @@ SHORT_TIMEOUTS = {
     "ORDERWRIGHT_BREAKER_OPEN_CAP_S": "2",
     "ORDERWRIGHT_BREAKER_RELEASE_FLOOR": "50",
     "ORDERWRIGHT_WAREHOUSES": "EAST:US,CA;WEST",
+}
+DEFAULT_RETRIES = {
+    f"ORDERWRIGHT_{name.upper()}": str(Settings.model_fields[name].default)
+    for name in ("backoff_s", "backoff_cap_s", "call_deadline_s")  # the ones that a test deployment shortens
 }
 CUSTOM_STEPS = "tests.kit.custom_steps.logged_steps:erp,tests.kit.custom_steps.logged_steps:engraving"
 NO_RABBITMQ = "RabbitMQ is not installed"
@@ -178,6 +183,13 @@ GROUPS: dict[str, InstallationFactory] = {
     "pgmq": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "rabbitmq": _on_rabbitmq,
     "gateway": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
+    "low_traffic": _on_pgmq(
+        DeploymentConfig(
+            settings=DEFAULT_RETRIES,
+            behaviour={**NO_FAULTS, "reject_share": 0.0, "hard_decline_share": 0.0},
+            warehouse=True,
+        )
+    ),
     "easypost": _with_easypost,
     "services": _with_stripe_and_smtp,
     "picks_and_refunds": _on_pgmq(

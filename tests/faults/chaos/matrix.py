@@ -24,6 +24,7 @@ MODULES = (
     "network",
     "broker",
     "gateway",
+    "low_traffic",
     "picks_and_refunds",
     "returns",
     "edits",
@@ -45,7 +46,7 @@ class Row:
     """One fault scenario.
 
     `errors` lists the log patterns that the fault may cause (see `tests.kit.checker.expect`). `outage_s` is the longest
-    allowed time without progress.
+    allowed time without progress, and `attempts` the most attempts of one job.
     """
 
     number: str
@@ -56,6 +57,7 @@ class Row:
     tests: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
     outage_s: float = 30.0
+    attempts: int = 8
     letters: bool = False
     doubled_numbers: bool = False
     name: str = ""

@@ -24,7 +24,12 @@ EXPECTED_ERRORS = (
 
 
 def judge_shop(
-    shop: Deployment, errors: Sequence[str] = (), *, letters: bool = False, doubled_numbers: bool = False
+    shop: Deployment,
+    errors: Sequence[str] = (),
+    *,
+    letters: bool = False,
+    doubled_numbers: bool = False,
+    attempts: int = 8,
 ) -> tuple[Evidence, Verdict]:
     """Check all invariants. Call this after the faults have ended and the pipeline is idle."""
     evidence = shop.evidence(watched=shop.watched, logs=shop.folder)
@@ -33,7 +38,7 @@ def judge_shop(
         letters=letters,
         errors=(*EXPECTED_ERRORS, *errors),
         lease_s=LEASE_S,
-        attempts=8,
+        attempts=attempts,
         outage_s=120.0,
         late_s=60.0,
         doubled_numbers=doubled_numbers,

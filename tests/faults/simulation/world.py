@@ -64,7 +64,7 @@ class World:
             cancel_unpaid=scenario.seed % 2 == 0,
             has_custom_steps=bool(scenario.custom_steps),
         )
-        self.retry = RetryPolicy()
+        self.retry = RetryPolicy(waits_for_recovery=True)
         self.warehouses = (*WAREHOUSES, SUPPLIER) if scenario.own_services else WAREHOUSES
         self.failpoint_kills: Counter[str] = Counter()
         self.calls_made = 0

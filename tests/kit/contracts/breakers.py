@@ -12,6 +12,7 @@ import pytest
 
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
 from orderwright.application.breakers.outliers import FailingOrder
+from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
@@ -64,6 +65,19 @@ def concurrent_runner(count: int) -> Iterator[Callable[[Callable[[int], int]], l
 
 class BreakerStoreContract:
     """Persistence and optimistic concurrency control of circuit breaker state."""
+
+    def test_health_keeps_the_latest_success_and_the_first_failure_after_it(self, breaker_store: BreakerStore) -> None:
+        def merge(**minutes: int) -> ServiceHealth:
+            return breaker_store.merge_health({"carrier": health(**minutes)})["carrier"]
+
+        def health(**minutes: int) -> ServiceHealth:
+            return ServiceHealth(**{name: AT + timedelta(minutes=value) for name, value in minutes.items()})
+
+        assert merge(failing_since=3) == health(failing_since=3)
+        assert merge(failing_since=4) == health(failing_since=3)
+        assert merge(succeeded_at=2) == health(succeeded_at=2, failing_since=3)
+        assert merge(succeeded_at=6) == health(succeeded_at=6)
+        assert merge(succeeded_at=1, failing_since=5) == health(succeeded_at=6)
 
     def test_store_is_initially_empty(self, breaker_store: BreakerStore) -> None:
         now, breakers = breaker_store.read()

@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from orderwright.application.breakers.model import Breaker, Changed, Transition
+from orderwright.application.breakers.model import Breaker, Changed, Outage, Transition
+from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 
 _MIN_SLOTS = 3
@@ -25,6 +26,7 @@ class MemoryBreakers:
         self._breakers: dict[str, Breaker] = {}
         self._transitions: list[Transition] = []
         self._calls: Counter[tuple[str, int]] = Counter()
+        self._health: dict[str, ServiceHealth] = {}
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
         with self._lock:
@@ -66,6 +68,16 @@ class MemoryBreakers:
         if len(counts) < _MIN_SLOTS:
             return 0.0
         return counts[(len(counts) - 1) // 2] / slot_s
+
+    def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
+        with self._lock:
+            merged = {name: self._health.get(name, new).merge(new) for name, new in observations.items()}
+            self._health.update(merged)
+            return merged
+
+    def outages(self, began_before: datetime) -> Mapping[str, Outage]:
+        """Report none, because this store cannot see failed jobs."""
+        return {}
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         return min(self._waiting(steps, limit), limit)

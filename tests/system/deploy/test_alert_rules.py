@@ -26,6 +26,7 @@ SCENARIOS = [
     ({**OPEN, **DELAYED, 'breaker_forced{service="carrier"}': 1}, "OverrideActive"),
     ({**FAILING, 'calls_total{service="carrier",outcome="ok"}': "0+50"}, "CallsFailing"),
     ({**FAILING, 'calls_total{service="carrier",outcome="declined"}': "0+500"}, None),
+    ({**FAILING, 'outage_jobs{service="carrier"}': 1, 'attention_items{kind="breaker"}': 1}, "ServiceFailing"),
     (DELAYED, "JobsDelayed"),
     ({**DELAYED, 'step_paused{step="label"}': 1}, "OverrideActive"),
     ({"dead_letters": 1, 'attention_items{kind="dead_letter"}': 1}, "DeadLetters"),

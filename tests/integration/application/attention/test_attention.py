@@ -1,16 +1,21 @@
 """Test the CLI commands for orders that need an operator's attention or have money owed, on a real database."""
 
 import json
+from datetime import timedelta
 
 import psycopg
+import pytest
 
+from orderwright.application.breakers.service_health import ServiceHealth
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain import outside
-from orderwright.domain.errors import Poison
+from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.projections.comparison import verify
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.pipeline import drive
 
 GIFT_CARD = (SettledElsewhere(by="Gift card", amount=2500),)
 
@@ -86,6 +91,30 @@ def test_a_dismissal_is_audited_survives_a_replay_and_does_not_hide_the_next_hol
     operator.run("orders hold o1")
     assert [item.key for item in operator.items()] == ["hold-2"]
     assert verify(operator.database, ["attention"], page=2) == []
+
+
+@pytest.mark.parametrize(("error", "end"), [(Transient, "success"), (Unavailable, "cancellation")])
+def test_a_single_order_that_waits_for_a_failing_service_is_listed(operator, error, end):
+    shop = operator.shop
+    store = operator.runtime.breakers.control().store
+    operator.place()
+    shop.world.faults[outside.AssessRisk] = [error("no response", retry_after_s=600)]
+    worker = shop.worker(breakers=SharedBreakers(store, process="w"))
+    drive(shop, lambda: bool(store.outages(shop.store.now())), worker, wake_ready_jobs=True)
+    assert operator.items() == []
+
+    store.merge_health({"risk": ServiceHealth(failing_since=shop.store.now() - timedelta(minutes=1))})
+    [item] = operator.items()
+    assert item.order_id == "o1"
+    assert item.problem.endswith("no response; 1 job waiting")
+    assert "assess the fraud risk" in operator.run(item.command).stdout
+    assert operator.alerts() == {"breaker risk"}
+
+    if end == "success":
+        store.merge_health({"risk": ServiceHealth(succeeded_at=shop.store.now())})
+    else:
+        operator.run("orders cancel o1 --reason other")
+    assert operator.items() == []
 
 
 def test_pages_list_breakers_dead_letters_and_order_items_once(operator):

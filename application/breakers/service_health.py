@@ -1,0 +1,79 @@
+"""Track when each external service last worked, to recognize an outage that is too small for a circuit breaker.
+
+One failing order cannot open a breaker, because the cause may be the order. Only another call can tell the two causes
+apart. The job is at fault if these three things happen one after the other, without overlap:
+
+1. The job fails.
+2. A call to the same service succeeds, on any worker.
+3. The job fails again.
+
+Until then, the worker suspects an outage. Workers share what they observe through the database, so it survives a
+restart. A record that is late or lost can only cause further retries.
+"""
+
+import threading
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from orderwright.domain.errors import StoreUnavailable
+
+SYNC_INTERVAL_S = 1.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceHealth:
+    """When a service's latest successful call began, and when the first call after that time failed."""
+
+    succeeded_at: datetime | None = None
+    failing_since: datetime | None = None
+
+    def has_succeeded_since(self, moment: datetime) -> bool:
+        return self.succeeded_at is not None and self.succeeded_at > moment
+
+    def merge(self, other: "ServiceHealth") -> "ServiceHealth":
+        """Combine two observations."""
+        succeeded_at = max(filter(None, (self.succeeded_at, other.succeeded_at)), default=None)
+        failures = filter(None, (self.failing_since, other.failing_since))
+        failing_since = min((at for at in failures if succeeded_at is None or at > succeeded_at), default=None)
+        return ServiceHealth(succeeded_at=succeeded_at, failing_since=failing_since)
+
+
+UNOBSERVED = ServiceHealth()
+MergeHealth = Callable[[Mapping[str, ServiceHealth]], Mapping[str, ServiceHealth]]
+
+
+class ServiceHealthCache:
+    """One process's view of the health of all services. Thread-safe; only `sync` accesses the store."""
+
+    def __init__(self, merge_stored: MergeHealth) -> None:
+        self._merge_stored = merge_stored
+        self._lock = threading.Lock()
+        self._stored: dict[str, ServiceHealth] = {}
+        self._unsaved: dict[str, ServiceHealth] = {}
+        self._sync_at = float("-inf")
+
+    def get(self, dependency: str) -> ServiceHealth:
+        with self._lock:
+            return self._stored.get(dependency, UNOBSERVED).merge(self._unsaved.get(dependency, UNOBSERVED))
+
+    def record(self, dependency: str, observed: ServiceHealth) -> None:
+        with self._lock:
+            self._unsaved[dependency] = self._unsaved.get(dependency, UNOBSERVED).merge(observed)
+
+    def sync(self, now: float) -> None:
+        """Save new observations if that is due, and load what other processes know about the same services."""
+        with self._lock:
+            if not self._unsaved or now < self._sync_at:
+                return
+            self._sync_at = now + SYNC_INTERVAL_S
+            observations = self._unsaved
+            self._unsaved = {}
+        try:
+            stored = self._merge_stored(observations)
+        except StoreUnavailable:
+            for dependency, observed in observations.items():
+                self.record(dependency, observed)
+            raise
+        with self._lock:
+            self._stored.update(stored)
