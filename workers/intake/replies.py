@@ -77,8 +77,12 @@ class ReplySender:
         if not can_reply(inbound) or inbound.reply_to is None:
             on_done()
             return
-        body = b"\n".join(map(encode_outcome, outcomes))
-        message = Outbound(queue=inbound.reply_to, body=body, correlation_id=inbound.correlation_id or None)
+        message = Outbound(
+            queue=inbound.reply_to,
+            body=b"\n".join(map(encode_outcome, outcomes)),
+            content_type="application/json" if len(outcomes) == 1 else "application/x-ndjson",
+            correlation_id=inbound.correlation_id or None,
+        )
         try:
             self._pending.put_nowait(PendingReply(message, on_done))
         except Full:

@@ -97,6 +97,7 @@ def test_queued_order_is_accepted_and_gets_a_reply(harness: IntakeHarness) -> No
     harness.send(line("A"), reply_to=REPLY_QUEUE, correlation_id="7")
     (reply,) = harness.replies(1)
     assert json.loads(reply.body) == {"order_id": "A", "status": "accepted", "errors": []}
+    assert reply.content_type == "application/json"
     assert reply.correlation_id == "7"
     assert harness.store.orders() == ["A"]
 
@@ -104,6 +105,7 @@ def test_queued_order_is_accepted_and_gets_a_reply(harness: IntakeHarness) -> No
 def test_reply_has_one_line_per_order(harness: IntakeHarness) -> None:
     harness.send(b"\n".join([line("A"), line("B", total=1), line("A"), b"{"]), reply_to=REPLY_QUEUE)
     (reply,) = harness.replies(1)
+    assert reply.content_type == "application/x-ndjson"
     outcomes = [json.loads(row) for row in reply.body.splitlines()]
     assert [(outcome["order_id"], outcome["status"]) for outcome in outcomes] == [
         ("A", "accepted"),
