@@ -39,7 +39,8 @@ class Grant:
 class LeaseRow:
     """A lease as shown to operators.
 
-    `beacon` says whether the owner holds its liveness lock, and is None if the owner cannot use one.
+    `beacon` says whether the owner holds its liveness lock, and is None if the owner cannot use one. `jobs`
+    counts the jobs that a process owns through its own lease, and is None for other leases.
     """
 
     name: str
@@ -50,6 +51,7 @@ class LeaseRow:
     outside: bool
     beacon: bool | None
     held: bool
+    jobs: int | None = None
 
 
 class LeaseStore(Protocol):

@@ -34,7 +34,7 @@ from orderwright.entrypoints.bootstrap.process_config import breaker_limits, def
 from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory, Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
-from orderwright.infrastructure.postgres.leases import PostgresLeases
+from orderwright.infrastructure.postgres.leases import PostgresLeases, process_leases
 from orderwright.infrastructure.postgres.rate_limit_buckets import PostgresCallRates
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
 from orderwright.infrastructure.settings_cache import FileSettingsCache
@@ -58,6 +58,10 @@ class Coordination(DatabaseBackedFactory):
     def held(self) -> Sequence[LeaseRow]:
         """Return all leases that have not been released."""
         return self._table().rows()
+
+    def process_leases(self) -> Sequence[LeaseRow]:
+        """Return the leases through which workers own jobs. They are in PostgreSQL even if etcd is configured."""
+        return process_leases(self._storage.migrated_dsn())
 
     def cluster(self) -> ClusterStatus | None:
         """Return the status of each etcd member, or None without etcd. Raises `Misconfigured`."""

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 
+from psycopg.errors import InsufficientPrivilege
+
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
@@ -112,6 +114,31 @@ class PostgresLeases:
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         with open_session(self._dsn, application="orderwright leases") as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
+
+
+def process_leases(dsn: str) -> list[LeaseRow]:
+    """Return the registrations of workers and standby processes. Omit dead processes that own no jobs."""
+    with open_session(dsn, application="orderwright leases") as connection:
+        processes = connection.execute(_SQL["process_leases"]).fetchall()
+        try:
+            jobs = dict(connection.execute(_SQL["running_jobs"]).fetchall())
+        except InsufficientPrivilege:  # the projector's database role cannot read the job queue
+            jobs = {}
+    return [
+        LeaseRow(
+            name=f"process:{owner}",
+            holder=name,
+            epoch=epoch,
+            since=since,
+            expires_at=expires_at,
+            outside=False,
+            beacon=beacon,
+            held=held,
+            jobs=jobs.get(owner),
+        )
+        for owner, name, epoch, since, expires_at, beacon, held in processes
+        if held or jobs.get(owner)
+    ]
 
 
 def guard(connection: Connection, grant: Grant) -> None:

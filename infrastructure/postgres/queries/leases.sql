@@ -50,3 +50,21 @@ FROM leases l
 JOIN owners o ON o.holder = l.holder
 LEFT JOIN holders h ON h.id = l.holder
 ORDER BY l.name
+
+-- name: process_leases
+-- A worker owns its jobs through its own registration, so it has no row in `leases`.
+WITH processes AS MATERIALIZED (
+    SELECT h.id, h.name, h.epoch, h.started_at, h.expires_at, h.has_beacon, holder_is_gone(h.id) AS is_gone
+    FROM holders h
+    WHERE NOT EXISTS (SELECT FROM leases l WHERE l.holder = h.id)
+)
+SELECT p.id, p.name, p.epoch, p.started_at, p.expires_at, CASE WHEN p.has_beacon THEN NOT p.is_gone END,
+    p.expires_at > clock_timestamp() AND NOT p.is_gone
+FROM processes p
+ORDER BY p.id
+
+-- name: running_jobs
+SELECT h.id, count(r.holder)
+FROM holders h
+LEFT JOIN step_runs r ON r.holder = h.id AND r.state = 'running'
+GROUP BY h.id

@@ -2,7 +2,8 @@
 
 import secrets
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from datetime import timedelta
 from pathlib import Path
 
 import psycopg
@@ -284,6 +285,14 @@ def test_verification_is_read_only_and_works_with_every_login(kind: str, logins:
     versions = row_versions(database)
     assert {result.table for result in verify(logins[kind])} == {"pipeline_counts_v1", "stock_levels_v1"}
     assert row_versions(database) == versions, "verification must not write, even with the projector's privileges"
+
+
+@pytest.mark.parametrize(("kind", "jobs"), [("projector", None), ("writer", 0), ("reader", 0)])
+def test_every_login_can_list_the_workers(kind: str, jobs: int | None, shared_logins: Logins, tmp_path: Path) -> None:
+    with closing(PostgresStore(shared_logins["writer"])) as store:
+        store.register(f"seen-by-{kind}", timedelta(minutes=5))
+        rows = Program(tmp_path, {"DATABASE_URL": shared_logins[kind]}).call("leases", "list", "--json").json()
+    assert {row["holder"]: row["jobs"] for row in rows}[f"seen-by-{kind}"] == jobs
 
 
 def _closed(reader: Program) -> int:

@@ -2,13 +2,18 @@
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
 from typer.testing import CliRunner
 
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres.leases import PostgresLeases
+from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.kit.contracts.store_helpers import enqueue, run_key
+from tests.kit.waiting import await_that
 
 LEASE_DURATION = timedelta(seconds=30)
 
@@ -37,3 +42,23 @@ def test_list_shows_lease_owners(table: PostgresLeases) -> None:
     )
     assert row["epoch"] == grant.epoch
     assert "projector:stock_levels" in CliRunner().invoke(app, ["leases", "list"]).stdout
+
+
+def test_list_shows_workers_until_they_are_dead_and_own_no_jobs(database: str) -> None:
+    def listed() -> dict[str, tuple[str, int]]:
+        result = CliRunner().invoke(app, ["leases", "list", "--json"], env={"DATABASE_URL": database})
+        return {row["holder"]: (row["state"], row["jobs"]) for row in json.loads(result.stdout)}
+
+    with closing(PostgresStore(database)) as store:
+        busy = store.register("busy", LEASE_DURATION)
+        idle = store.register("idle", LEASE_DURATION)
+        enqueue(store, run_key())
+        store.claim(["o1"], list(Step), busy)
+        assert listed() == {"busy": ("held", 1), "idle": ("held", 0)}
+
+        store.abandon(busy)
+        store.abandon(idle)
+        await_that(lambda: listed() == {"busy": ("free", 1)})
+
+        store.requeue_orphans()
+        assert listed() == {}
