@@ -22,7 +22,7 @@ import structlog
 from orderwright.entrypoints.process_tuning import tune_gc
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.servers.certificates import Certificates, find_openssl
-from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
+from tests.kit.servers.etcd import EtcdCluster, require_etcd
 from tests.kit.servers.pgbouncer import PgBouncer, find_pgbouncer
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_directory
 from tests.kit.servers.selection import Node, choose, new_rabbitmq, postgres_in
@@ -170,10 +170,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 @pytest.fixture(scope="module")
 def etcd_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdCluster]:
     """Use module scope: the cluster's proxies would distort other tests' thread and file descriptor counts."""
-    if find_etcd() is None and os.environ.get(REQUIRE_ETCD) == "1":
-        pytest.fail(f"etcd is not installed, but {REQUIRE_ETCD}=1", pytrace=False)
-    if find_etcd() is None:
-        pytest.skip("etcd is not installed (Debian: apt install etcd-server)")
+    require_etcd()
     cluster = EtcdCluster(tmp_path_factory.mktemp("etcd"))
     try:
         cluster.start()

@@ -41,7 +41,7 @@ class Page:
 
     def write_files(self, directory: Path) -> None:
         """Write each block that follows a `<!-- file: NAME -->` comment to that file."""
-        for name, text in re.findall(r"<!-- file: ([\w.]+) -->\n```\w+\n(.*?)```", self.text, re.DOTALL):
+        for name, text in re.findall(r"<!-- file: ([\w.-]+) -->\n```\w+\n(.*?)```", self.text, re.DOTALL):
             (directory / name).write_text(text, encoding="utf-8")
 
     def shell_blocks_under(self, title: str) -> list[str]:

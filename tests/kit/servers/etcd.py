@@ -27,6 +27,8 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.kit.faults import signals
 from tests.kit.faults.network_partitions import Links
 from tests.kit.retryable_failures import ServerStartError
@@ -316,3 +318,11 @@ class EtcdCluster:
 
 
 REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"
+
+
+def require_etcd() -> None:
+    """If etcd is missing, skip the test, or fail it if etcd is required."""
+    if find_etcd() is None and os.environ.get(REQUIRE_ETCD) == "1":
+        pytest.fail(f"etcd is not installed, but {REQUIRE_ETCD}=1", pytrace=False)
+    if find_etcd() is None:
+        pytest.skip("etcd is not installed (Debian: apt install etcd-server)")
