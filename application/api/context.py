@@ -1,27 +1,30 @@
 """The context passed to every API operation: the caller's identity and permissions, and the backend services."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from __future__ import annotations
+
 from dataclasses import dataclass
-from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
-from orderwright.application.api.order_response import TrackingUrl
-from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.intake.accept import Intake
-from orderwright.application.ports.bundles import BundleStore
-from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.event_feed import EventFeed
-from orderwright.application.ports.store import EventReader
-from orderwright.application.projections.query_interface import ReadModelRouter
-from orderwright.application.shipping.label_documents import LabelDocuments
-from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.errors import PermissionDenied
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # a client imports only the services that it uses
+    from collections.abc import Callable, Collection, Mapping, Sequence
+    from datetime import datetime, timedelta
+
+    from orderwright.application.api.order_response import TrackingUrl
+    from orderwright.application.api.scopes import Scope
+    from orderwright.application.commands.handler import CommandHandler
+    from orderwright.application.customer_page.links import CustomerLinks
+    from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.application.intake.accept import Intake
+    from orderwright.application.ports.bundles import BundleStore
+    from orderwright.application.ports.encryption import KeyStore
+    from orderwright.application.ports.event_feed import EventFeed
+    from orderwright.application.ports.store import EventReader
+    from orderwright.application.projections.query_interface import ReadModelRouter
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+    from orderwright.application.shipping.label_documents import LabelDocuments
+    from orderwright.application.stock.promises import PromiseQuery
 
 
 class IdempotencyKeys(Protocol):
@@ -65,7 +68,7 @@ class Backend:
     handler: Callable[[], CommandHandler]
     dead_letters: Callable[[], DeadLetterManager]
     labels: Callable[[], LabelDocuments]
-    print_batches: Callable[[], "PrintBatchBuilder"]
+    print_batches: Callable[[], PrintBatchBuilder]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
     can_log_data_access: Callable[[], bool]

@@ -17,10 +17,9 @@ from orderwright.application.api.commands import CommandResponse
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.scopes import ARGUMENT_SCOPES, Scope
-from orderwright.application.commands.key_spellings import stored_spellings, unquote_key
+from orderwright.application.commands.key_spellings import check_key, stored_spellings, unquote_key
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
-from orderwright.domain.id_encoding import MAX_ID_LENGTH
 from orderwright.domain.personal import CustomerIdentity
 
 
@@ -39,14 +38,6 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
         return operation.function(context, **arguments)
     except VersionConflict as error:
         raise Transient("other requests kept changing the same order or stock; try again") from error
-
-
-def check_key(key: str) -> None:
-    """Refuse an idempotency key that an HTTP header cannot carry unchanged."""
-    key = unquote_key(key)
-    if len(key) > MAX_ID_LENGTH or not (key.isascii() and key.isprintable()) or key != key.strip() or key == '""':
-        rule = f"1 to {MAX_ID_LENGTH} printable ASCII characters, without leading or trailing spaces"
-        raise CommandRefused(f"an idempotency key must have {rule}", field="key")
 
 
 def _run_once(operation: Operation, context: Context, request: Request, arguments: Mapping[str, Any]) -> object:

@@ -5,11 +5,12 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Raw, Struct
 
+from orderwright.application import submission
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.scopes import Scope
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.submission import MAX_BYTES, FieldError, Refusal
 
 MAX_BATCH_ORDERS = 500
 MAX_REQUEST_BYTES = MAX_BYTES + 1_024  # the largest order also fits in a batch
@@ -40,7 +41,7 @@ class BatchResult(Struct, frozen=True, kw_only=True):
 
 def submit_order(context: Context, *, raw_body: bytes) -> SubmitResult:
     """Submit an order. The status code is 201 for a new order and 200 for an identical repeat."""
-    [outcome] = context.backend.intake(context.actor).accept([parse_order(raw_body)])
+    [outcome] = context.backend.intake(context.actor).accept([submission.parse_order(raw_body)])
     if isinstance(outcome, Refused):
         raise (OrderConflict if outcome.is_known else Refusal)(outcome.errors, order_id=outcome.order_id)
     return _result(outcome)
@@ -56,9 +57,9 @@ def submit_orders(
     return BatchResult(results=tuple(_result(item if isinstance(item, Refused) else next(outcomes)) for item in parsed))
 
 
-def _parse(document: bytes) -> OrderSubmission | Refused:
+def _parse(document: bytes) -> "submission.OrderSubmission | Refused":
     try:
-        return parse_order(document)
+        return submission.parse_order(document)
     except Refusal as refusal:
         return Refused(order_id=refusal.order_id, errors=refusal.errors)
 

@@ -5,14 +5,17 @@ from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, ClassVar, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
-from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.streams import stock_stream
+
+if TYPE_CHECKING:
+    from orderwright.application.engine.batch_processor import TransactionalStore
+
 
 BATCH_SIZE = 1_000
 
@@ -20,7 +23,7 @@ BATCH_SIZE = 1_000
 class StockContext(NamedTuple):
     """What a stock command may use. `stock` has its SKU at every warehouse that it names or that is configured."""
 
-    store: TransactionalStore
+    store: "TransactionalStore"
     stock: StockBook
     warehouses: Sequence[str]
     actor: str

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import TypeVar
 
-from orderwright.application.submission import parse_note
+from orderwright.application import submission
 from orderwright.domain.errors import CommandRefused
 
 E = TypeVar("E", bound=StrEnum)
@@ -37,7 +37,7 @@ def required_note(text: str, field: str = "note") -> str:
     """Require a reason, and check it like any note."""
     if not text.strip():
         raise CommandRefused("the reason is empty; give a reason for the audit log", field=field)
-    return parse_note(text)
+    return submission.parse_note(text)
 
 
 def checked_lines(lines: Lines | None) -> Lines | None:

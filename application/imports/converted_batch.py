@@ -15,7 +15,7 @@ from orderwright.application.imports.order_conversion import ShopOrder, SkipReas
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
-from orderwright.application.submission.parse import encode_order
+from orderwright.application.submission.encoding import encode_order
 from orderwright.application.submission.totals import PayableCheck, require_payable
 from orderwright.domain.errors import CommandRefused
 

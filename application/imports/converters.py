@@ -13,8 +13,9 @@ from orderwright.application.imports.order_from_rows import Layout, TableOrder, 
 from orderwright.application.imports.shopify_graphql import shopify_order
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import WooCommerceOrder
-from orderwright.application.submission.parse import encode_order, parse_order
-from orderwright.application.submission.validation_errors import unreadable
+from orderwright.application.submission.encoding import encode_order
+from orderwright.application.submission.parse import parse_order
+from orderwright.application.submission.refusal import unreadable
 from orderwright.domain.errors import CommandRefused
 
 

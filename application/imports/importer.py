@@ -14,8 +14,8 @@ from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, is_from_other_shop
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.orders.flag_shop_change import FlagShopChange

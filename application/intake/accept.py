@@ -14,7 +14,6 @@ the workers later.
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from functools import partial
 from time import monotonic
@@ -26,6 +25,7 @@ from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.ports.encryption import CustomerKey, KeyDrafts, KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
@@ -52,38 +52,6 @@ MAX_SHARED_LINES = 100  # a larger order would delay the others in its commit
 MAX_BATCH_WITH_KEYS = 20  # larger batches store their keys first, while they wait for their turn to append
 KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Accepted:
-    """The order is new and stored."""
-
-    order_id: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlreadyKnown:
-    """An identical order was already accepted. Nothing changed."""
-
-    order_id: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Refused:
-    """The order was rejected and nothing was stored.
-
-    Attributes:
-        order_id: The submitted ID, or None if it could not be read.
-        errors: The invalid fields and the reasons.
-        is_known: True if an order with this ID but different content already exists.
-    """
-
-    order_id: str | None
-    errors: tuple[FieldError, ...]
-    is_known: bool = False
-
-
-Outcome = Accepted | AlreadyKnown | Refused
 
 
 class Intake:

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import orjson
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.submission import FieldError
 from orderwright.domain.errors import UndecodableMessage
 

@@ -20,7 +20,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.domain.errors import IntakeClosed, OrderwrightError, StoreUnavailable

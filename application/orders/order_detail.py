@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import takewhile
 from typing import Any
 
 from msgspec.structs import replace
@@ -16,15 +15,14 @@ from orderwright.application.orders import order_status
 from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
-from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
+from orderwright.application.ports.store import QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.queries.event_view import display_data, redacted
-from orderwright.application.queries.point_in_time import AsOf, check_position, includes
+from orderwright.application.queries.point_in_time import AsOf, order_events
 from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
-from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.domain.errors import Poison
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.payment.surcharge import edit_of
@@ -112,23 +110,6 @@ class OrderDetail:
     def notes(self) -> list[OrderEvent]:
         """The events after placement that carry a note, unless that note is the result data of a custom step."""
         return [event for event in self.events[1:] if event.data.get("note") and not _is_note_step_data(event)]
-
-
-def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -> Sequence[RecordedEvent]:
-    """Return an order's events, optionally up to `as_of`. Raises `CommandRefused` if there are none."""
-    events = store.read_orders([order_id])
-    if not events:
-        raise CommandRefused(f"there is no order {decode_id(order_id)}")
-    if as_of is None:
-        return events
-    check_position(store, as_of)
-    placed = events[0]
-    if not includes(as_of, placed):
-        raise CommandRefused(
-            f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at "
-            f"{format_time(placed.recorded_at)} (event log position {placed.position})"
-        )
-    return list(takewhile(lambda recorded: includes(as_of, recorded), events))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,7 +16,8 @@ from unicodedata import normalize
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, Filter, FilterTerm
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.privacy.customer_keys import CustomerMatch
-from orderwright.application.submission.normalization import as_utf8, one_line
+from orderwright.application.submission.encoding import as_utf8
+from orderwright.application.submission.normalization import one_line
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Person, normalize_email
 

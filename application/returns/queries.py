@@ -6,9 +6,9 @@ from datetime import datetime
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.query_interface import ReadModels
+from orderwright.application.queries.point_in_time import order_events
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.barcodes import barcode_number
 from orderwright.application.shipping.batch_types import (

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from itertools import count
 
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.shipping_labels import LabelFiles, form_key
 from orderwright.application.ports.store import EventReader
+from orderwright.application.queries.point_in_time import order_events
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.shipping.departures import require_parcel

@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor, KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
+from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.shipping.barcodes import find_parcel
 from orderwright.application.stock.products import ProductQuery
 from orderwright.domain.errors import CommandRefused

@@ -6,7 +6,7 @@ from orderwright.application.imports.addresses import GARBLED
 from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert, read_service
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
-from orderwright.application.submission.parse import encode_order
+from orderwright.application.submission.encoding import encode_order
 from orderwright.domain.errors import CommandRefused
 
 _PERSONAL_FIELDS = ("ship_to", "bill_to", "email", "phone", "note", "billing", "shipping.", "shipping_address")

@@ -1,32 +1,58 @@
-"""Parse and validate order submissions, and convert them to `OrderPlaced` events."""
+"""Parse and validate order submissions, and convert them to `OrderPlaced` events.
 
-from orderwright.application.submission.card_detection import contains_card_data, contains_card_number, mask_digits
-from orderwright.application.submission.json_schema import export_order_schema, order_schema
-from orderwright.application.submission.order_update_validation import parse_note, parse_ship_to, parse_token
-from orderwright.application.submission.parse import MAX_BYTES, NOT_UTF8, encode_order, parse_order
-from orderwright.application.submission.schema import OrderSubmission
-from orderwright.application.submission.to_event import content_hash, customer_identity, to_placed
-from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, unreadable
+Exports are loaded on first use. The HTTP client needs only `encoding` and `refusal`, which do not import pydantic.
+"""
 
-__all__ = [
-    "CARD_DATA",
-    "MAX_BYTES",
-    "NOT_UTF8",
-    "FieldError",
-    "OrderSubmission",
-    "Refusal",
-    "contains_card_data",
-    "contains_card_number",
-    "content_hash",
-    "customer_identity",
-    "encode_order",
-    "export_order_schema",
-    "mask_digits",
-    "order_schema",
-    "parse_note",
-    "parse_order",
-    "parse_ship_to",
-    "parse_token",
-    "to_placed",
-    "unreadable",
-]
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from orderwright.application.submission.card_detection import contains_card_data as contains_card_data
+    from orderwright.application.submission.card_detection import contains_card_number as contains_card_number
+    from orderwright.application.submission.card_detection import mask_digits as mask_digits
+    from orderwright.application.submission.encoding import MAX_BYTES as MAX_BYTES
+    from orderwright.application.submission.encoding import encode_order as encode_order
+    from orderwright.application.submission.json_schema import export_order_schema as export_order_schema
+    from orderwright.application.submission.json_schema import order_schema as order_schema
+    from orderwright.application.submission.order_update_validation import parse_note as parse_note
+    from orderwright.application.submission.order_update_validation import parse_ship_to as parse_ship_to
+    from orderwright.application.submission.order_update_validation import parse_token as parse_token
+    from orderwright.application.submission.parse import NOT_UTF8 as NOT_UTF8
+    from orderwright.application.submission.parse import parse_order as parse_order
+    from orderwright.application.submission.refusal import FieldError as FieldError
+    from orderwright.application.submission.refusal import Refusal as Refusal
+    from orderwright.application.submission.refusal import unreadable as unreadable
+    from orderwright.application.submission.schema import OrderSubmission as OrderSubmission
+    from orderwright.application.submission.to_event import content_hash as content_hash
+    from orderwright.application.submission.to_event import customer_identity as customer_identity
+    from orderwright.application.submission.to_event import to_placed as to_placed
+    from orderwright.application.submission.validation_errors import CARD_DATA as CARD_DATA
+else:
+    _MODULES = {
+        "CARD_DATA": "validation_errors",
+        "FieldError": "refusal",
+        "MAX_BYTES": "encoding",
+        "NOT_UTF8": "parse",
+        "OrderSubmission": "schema",
+        "Refusal": "refusal",
+        "contains_card_data": "card_detection",
+        "contains_card_number": "card_detection",
+        "content_hash": "to_event",
+        "customer_identity": "to_event",
+        "encode_order": "encoding",
+        "export_order_schema": "json_schema",
+        "mask_digits": "card_detection",
+        "order_schema": "json_schema",
+        "parse_note": "order_update_validation",
+        "parse_order": "parse",
+        "parse_ship_to": "order_update_validation",
+        "parse_token": "order_update_validation",
+        "to_placed": "to_event",
+        "unreadable": "refusal",
+    }
+    __all__ = list(_MODULES)
+
+    def __getattr__(name: str) -> object:
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -22,7 +22,7 @@ from typing import (
 )
 from uuid import UUID
 
-from orderwright.application.submission.parse import encode_order
+from orderwright.application.submission.encoding import encode_order
 
 MYPY = False  # mypy treats this name as true
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import orjson
 
-from orderwright.application.submission.parse import MAX_BYTES
+from orderwright.application.submission.encoding import MAX_BYTES
 from orderwright.application.submission.schema import OrderSubmission
 
 FILE_NAME = "order.schema.json"

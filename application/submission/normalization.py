@@ -9,7 +9,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from orderwright.application.files.text_files import detect_encoding, strip_invisible
+from orderwright.application.files.text_files import strip_invisible
 from orderwright.application.submission.schema import NESTED_MODELS, OrderSubmission
 
 _BREAKS = re.compile(r"[\t\n\v\f\r\x85\u2028\u2029]+")
@@ -26,17 +26,6 @@ _VERBATIM_FIELDS = frozenset(
         "shipping_policy",
     }
 )
-
-
-def as_utf8(raw: bytes) -> bytes:
-    """Convert to UTF-8 without a byte order mark. Return the input unchanged if it cannot be decoded."""
-    encoding = detect_encoding(raw)
-    if encoding == "utf-8":
-        return raw
-    try:
-        return raw.decode(encoding).encode()
-    except UnicodeError:
-        return raw
 
 
 def normalize_order(document: object) -> object:

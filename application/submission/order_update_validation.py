@@ -4,10 +4,12 @@ import orjson
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
-from orderwright.application.submission.normalization import as_utf8, normalize_order, one_line
+from orderwright.application.submission.encoding import as_utf8
+from orderwright.application.submission.normalization import normalize_order, one_line
+from orderwright.application.submission.refusal import FieldError, Refusal, unreadable
 from orderwright.application.submission.schema import Label, Note, Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
-from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
+from orderwright.application.submission.validation_errors import CARD_DATA, refusal_of
 from orderwright.domain.values import Address
 
 _TEXT: TypeAdapter[str] = TypeAdapter(Text)

@@ -7,32 +7,26 @@ duplicate key, an incorrect total or a payment card number. A limit on the docum
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from numbers import Number
+from collections.abc import Iterator, Sequence
 from typing import Any
-from unicodedata import normalize
 
 import orjson
 from pydantic import ValidationError
 
-from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.submission import validation_errors
 from orderwright.application.submission.card_detection import find_card
-from orderwright.application.submission.normalization import as_utf8, normalize_order
+from orderwright.application.submission.encoding import MAX_BYTES, as_utf8, displayable_id
+from orderwright.application.submission.normalization import normalize_order
+from orderwright.application.submission.refusal import ROOT, FieldError, Refusal, pointer, unreadable
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
 from orderwright.application.submission.totals import amount_errors
-from orderwright.application.submission.validation_errors import FieldError, Refusal, unreadable
 from orderwright.domain.order import Service
 
-MAX_BYTES = MAX_BODY_BYTES
 MAX_VALUES = 100_000  # 10,000 lines of 9 fields, plus the order's other fields
 _STRUCTURE_LIMITS = ((b",", MAX_VALUES, "values"), (b"{", MAX_LINES + 100, "objects"))
 """Limits that bound the cost of rejecting a malicious document."""
 
-MAX_DISPLAYED_ID = 200
 
-_MAX_DEPTH = 3  # as in lines[0].amount
-_FIELD_NAME = re.compile(r"[a-z_]{1,40}[0-9]?")
 _JSON_STRING = re.compile(rb'"(?:[^"\\]|\\.)*+"', re.DOTALL)
 _ORDER_ID = re.compile(rb'"order_id"\s{0,9}:\s{0,9}"([^"\\]{1,200})"')
 _COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04")
@@ -54,40 +48,13 @@ def parse_order(raw: bytes) -> OrderSubmission:
         raw = as_utf8(raw)
         order = _parse_normalized(raw, invalid)
     if errors := list(_document_errors(order, raw)):
-        raise Refusal(errors, order_id=_displayable_id(order.order_id))
+        raise Refusal(errors, order_id=displayable_id(order.order_id))
     return order
-
-
-def encode_order(order: Mapping[str, Any]) -> bytes:
-    """Encode an order dictionary as JSON for `parse_order`. Raise `Refusal` if it is not serializable."""
-    try:
-        return orjson.dumps(order)
-    except orjson.JSONEncodeError:
-        order_id = _displayable_id(order.get("order_id"))
-        raise Refusal([_unserializable(order, ())], order_id=order_id, undecodable=True) from None
-
-
-def _unserializable(value: object, path: tuple[int | str, ...]) -> FieldError:
-    """Locate the part of `value` that cannot be encoded, and name its type."""
-    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
-    for key, child in children if len(path) < _MAX_DEPTH else ():
-        try:
-            orjson.dumps(child)
-        except orjson.JSONEncodeError:
-            is_displayable = not isinstance(value, dict) or _FIELD_NAME.fullmatch(str(key))
-            return _unserializable(child, (*path, key if is_displayable else "*"))
-    kind = "an integer of more than 64 bits" if isinstance(value, int) else f"this {type(value).__name__}"
-    advice = (
-        "use an int, with amounts in cents" if isinstance(value, Number) else "use Unicode text and plain JSON types"
-    )
-    return FieldError(field=validation_errors.pointer(path), reason=f"{kind} is not JSON serializable; {advice}")
 
 
 def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]:
     if has_duplicate_keys(raw, order):
-        yield FieldError(
-            field=validation_errors.ROOT, reason="has a field twice in the same object; remove the duplicate"
-        )
+        yield FieldError(field=ROOT, reason="has a field twice in the same object; remove the duplicate")
     yield from amount_errors(order)
     is_pickup = order.service is Service.PICK_UP
     if order.pickup_at and not is_pickup:
@@ -95,7 +62,7 @@ def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]
     if order.ship_to is None and not is_pickup and not (order.bill_to and all(line.digital for line in order.lines)):
         yield FieldError(field="ship_to", reason="is missing")
     if path := find_card(order):
-        yield FieldError(field=validation_errors.pointer(path), reason=validation_errors.CARD_DATA)
+        yield FieldError(field=pointer(path), reason=validation_errors.CARD_DATA)
 
 
 def _parse_normalized(raw: bytes, invalid: ValidationError) -> OrderSubmission:
@@ -109,7 +76,7 @@ def _parse_normalized(raw: bytes, invalid: ValidationError) -> OrderSubmission:
         return OrderSubmission.model_validate_json(normalized)
     except ValidationError as error:
         order_id = document.get("order_id") if isinstance(document, dict) else None
-        raise validation_errors.refusal_of(error, order_id=_displayable_id(order_id)) from None
+        raise validation_errors.refusal_of(error, order_id=displayable_id(order_id)) from None
 
 
 def _unreadable(raw: bytes, invalid: ValidationError) -> Refusal:
@@ -128,15 +95,7 @@ def _unreadable(raw: bytes, invalid: ValidationError) -> Refusal:
 def _order_id_in(raw: bytes) -> str | None:
     """Extract the order ID from a malformed document if possible, so that the sender can identify the order."""
     match = _ORDER_ID.search(raw)
-    return _displayable_id(match[1].decode(errors="replace")) if match else None
-
-
-def _displayable_id(order_id: object) -> str | None:
-    """Return the submitted order ID, even an invalid one, or None if it is unsafe to print or log."""
-    text = str(order_id) if isinstance(order_id, int) and not isinstance(order_id, bool) else order_id
-    if not isinstance(text, str) or not text.strip() or not text.isprintable() or len(text) > MAX_DISPLAYED_ID:
-        return None
-    return normalize("NFC", text)
+    return displayable_id(match[1].decode(errors="replace")) if match else None
 
 
 def has_duplicate_keys(raw: bytes, order: OrderSubmission) -> bool:

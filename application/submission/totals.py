@@ -7,8 +7,8 @@ part of an order therefore causes no rounding errors.
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from orderwright.application.submission.refusal import FieldError
 from orderwright.application.submission.schema import OrderSubmission
-from orderwright.application.submission.validation_errors import FieldError
 from orderwright.domain.values import Money, spread
 
 PayableCheck = Callable[[Money, str], object]

@@ -5,9 +5,7 @@ There are two exceptions. An error can include the order ID. It can also include
 name looks like an ordinary identifier.
 """
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from difflib import get_close_matches
 from itertools import islice
 from typing import Any
@@ -16,10 +14,9 @@ from unicodedata import category
 from pydantic import ValidationError
 
 from orderwright.application.submission import schema
+from orderwright.application.submission.refusal import DISPLAYABLE_NAME, ROOT, FieldError, Refusal, pointer, unreadable
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import CommandRefused
 
-ROOT = "order"
 MAX_ERRORS = 20
 MAX_INSPECTED = 1_000
 CARD_DATA = "card data is not accepted: remove it and send only the payment gateway's token as payment.token"
@@ -28,7 +25,6 @@ _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securityco
 _MONEY_FIELDS = frozenset(
     {"amount", "shipping", "total", "tax", "added_tax", "shipping_tax", "tax_in_total", "discount", "shipping_discount"}
 )
-_NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # at most four digits
 _SYNONYMS = {  # field names used by other systems, for suggestions
     "order_id": ("id", "order", "number", "order_number", "order_no", "reference"),
     "customer_id": ("customer", "client", "user_id"),
@@ -91,40 +87,6 @@ _MESSAGES = {
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FieldError:
-    """One validation error.
-
-    Attributes:
-        field: A path such as `lines[0].quantity`, or `order` for the whole document.
-        reason: A human-readable description of the problem.
-    """
-
-    field: str
-    reason: str
-
-
-class Refusal(CommandRefused):
-    """The submitted document failed validation.
-
-    Attributes:
-        errors: The invalid fields and the reasons.
-        order_id: The submitted ID, or None if it could not be read.
-        undecodable: True if the input could not be read as JSON.
-    """
-
-    def __init__(self, errors: Sequence[FieldError], *, order_id: str | None = None, undecodable: bool = False) -> None:
-        self.errors = tuple(errors)
-        self.order_id = order_id
-        self.undecodable = undecodable
-        super().__init__("; ".join(f"{error.field}: {error.reason}" for error in self.errors))
-
-
-def unreadable(reason: str, *, order_id: str | None = None) -> Refusal:
-    """Build the error for input that cannot be read as JSON."""
-    return Refusal([FieldError(field=ROOT, reason=reason)], order_id=order_id, undecodable=True)
-
-
 def refusal_of(invalid: ValidationError, *, order_id: str | None = None) -> Refusal:
     """Convert a pydantic error to a `Refusal` that lists up to `MAX_ERRORS` problems."""
     details = invalid.errors(include_url=False)
@@ -172,14 +134,6 @@ def _invisible_character(text: str) -> str:
     return ""
 
 
-def pointer(path: Sequence[int | str]) -> str:
-    """Format `("lines", 0, "quantity")` as `lines[0].quantity`. Omit custom field names that are unsafe to show."""
-    if path[:1] == ("fields",):
-        path = path[:2] if _NAME.fullmatch(str(path[-1])) else path[:1]
-    text = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
-    return text.removeprefix(".") or ROOT
-
-
 def _unknown_field(path: Sequence[int | str]) -> str:
     """Describe an unknown field and suggest the closest valid one."""
     model = schema.NESTED_MODELS[str(path[0])] if len(path) > 1 else schema.OrderSubmission
@@ -188,7 +142,7 @@ def _unknown_field(path: Sequence[int | str]) -> str:
     lowercase = name.lower()[:64]
     if any(lowercase.startswith(start) for start in _CARD_FIELDS):
         return CARD_DATA
-    message = f"has an unknown field {name}" if _NAME.fullmatch(name) else "has an unknown field"
+    message = f"has an unknown field {name}" if DISPLAYABLE_NAME.fullmatch(name) else "has an unknown field"
     if "price" in lowercase:
         return f"{message}: amount is the final price of all units of a line"
     candidates = {synonym: field for field in valid_fields for synonym in _SYNONYMS.get(field, ())}

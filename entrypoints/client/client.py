@@ -1,4 +1,7 @@
-"""The Python client, which submits, reads and changes orders. It connects either to PostgreSQL or to the HTTP API."""
+"""The Python client, which submits, reads and changes orders. It connects either to PostgreSQL or to the HTTP API.
+
+Many programs only submit orders, so the other operations are imported on first use.
+"""
 
 import os
 import time
@@ -10,19 +13,17 @@ from inspect import iscoroutinefunction
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, Protocol, Self, TypeVar, cast
 
-from orderwright.application.api import bundles, events, orders, returns, shipping, stock, submission
-from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
-from orderwright.application.api.dispatch import check_key
+from orderwright.application.api import events, submission
 from orderwright.application.api.events import FeedEvent
 from orderwright.application.api.models import IncomingStock, Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
-from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
 from orderwright.application.commands.command import Command
+from orderwright.application.commands.key_spellings import check_key
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.application.shipping.batch_types import PrintBatch
@@ -190,6 +191,8 @@ class Client:
         Raises:
             NotFound: The order does not exist.
         """
+        from orderwright.application.api import orders
+
         return self._call(orders.get_order, order_id=order_id, personal_data=personal_data)
 
     def list_orders(  # noqa: PLR0913 - one argument per filter
@@ -226,6 +229,8 @@ class Client:
         Returns:
             One page of orders.
         """
+        from orderwright.application.api import orders
+
         if customer_id is None:
             raise CommandRefused(
                 "must not be None; omit this argument to list the orders of all customers", field="customer_id"
@@ -257,6 +262,8 @@ class Client:
         Returns:
             One page of returns.
         """
+        from orderwright.application.api import returns
+
         return self._call(returns.list_returns, status=status, limit=limit, cursor=cursor)
 
     def get_stock(self, sku: str) -> Stock:
@@ -272,6 +279,8 @@ class Client:
             The available units, in total and by warehouse. An unknown SKU has none. If none is available,
             `next_available_on` says when an incoming delivery changes that.
         """
+        from orderwright.application.api import stock
+
         return self._call(stock.get_stock, sku=sku)
 
     def list_incoming_stock(
@@ -295,6 +304,8 @@ class Client:
         Returns:
             One page, with an item for each SKU of a delivery.
         """
+        from orderwright.application.api import stock
+
         return self._call(
             stock.list_incoming_stock, warehouse=warehouse, sku=sku, delivery=delivery, limit=limit, cursor=cursor
         )
@@ -312,6 +323,8 @@ class Client:
         Raises:
             CommandRefused: The SKU has stock or is a component, or a component is invalid or is a bundle.
         """
+        from orderwright.application.api import bundles
+
         return self._call(bundles.set_bundle, sku=sku, components=list(components))
 
     def list_bundles(self, *, limit: int = 50, cursor: str | None = None) -> Page[Bundle]:
@@ -324,6 +337,8 @@ class Client:
         Returns:
             One page of bundles.
         """
+        from orderwright.application.api import bundles
+
         return self._call(bundles.list_bundles, limit=limit, cursor=cursor)
 
     def remove_bundle(self, sku: str) -> BundleChange:
@@ -338,6 +353,8 @@ class Client:
         Raises:
             NotFound: The SKU is not a bundle.
         """
+        from orderwright.application.api import bundles
+
         return self._call(bundles.remove_bundle, sku=sku)
 
     def print_labels(
@@ -354,6 +371,8 @@ class Client:
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.
         """
+        from orderwright.application.api import shipping
+
         return self._call(
             shipping.print_labels,
             order_id=list(order_ids),
@@ -376,6 +395,8 @@ class Client:
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.
         """
+        from orderwright.application.api import shipping
+
         return self._call(
             shipping.print_slips,
             order_id=list(order_ids),
@@ -453,6 +474,8 @@ class Client:
             KeyConflict: `key` was already used for a different request.
             CommandRefused: A business rule forbids the command.
         """
+        from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
+
         arguments = {**command_arguments(command), "dry_run": dry_run}
         response = self._send(operation_name(type(command)), arguments, key, self._timeout)
         return cast("CommandResponse", response).to_result()
@@ -535,9 +558,7 @@ class Client:
         return cast("T", self._send(function.__name__, arguments, "", self._timeout))
 
     def _send(self, name: str, arguments: Mapping[str, object], key: str, timeout: float) -> object:
-        if name not in OPERATIONS:
-            raise CommandRefused(f"there is no operation {name!r}; use one of {', '.join(OPERATIONS)}")
-        operation = OPERATIONS[name]
+        operation = _find_operation(name)
         key = str(key or "") if operation.method == "POST" else ""
         check_key(key)
         return self._transport().call(operation, operation.encode(arguments), key, timeout)
@@ -550,3 +571,14 @@ class Client:
             return substitute._transport()  # noqa: SLF001 - the same class
         pid = os.getpid()
         return self._transports.get(pid) or self._transports.setdefault(pid, self._create_transport())
+
+
+def _find_operation(name: str) -> Operation:
+    for operation in submission.OPERATIONS:
+        if operation.name == name:
+            return operation
+    from orderwright.application.api.routes import OPERATIONS
+
+    if name not in OPERATIONS:
+        raise CommandRefused(f"there is no operation {name!r}; use one of {', '.join(OPERATIONS)}")
+    return OPERATIONS[name]

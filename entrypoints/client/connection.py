@@ -7,11 +7,10 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
+    from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.http_transport import HttpTransport
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
@@ -26,7 +25,7 @@ def transport_factory(
     is_http = url is not None and url.lower().startswith(("https://", "http://"))
     if url and is_http and token is not None:
         return _http(url, token)
-    settings, _ = load({"database_url": None if is_http else url or None}, warn=log.warning)
+    settings = _load_settings({"database_url": None if is_http else url or None})
     if is_http or (not url and settings.api_url):
         configured = settings.api_token.get_secret_value() if settings.api_token else ""
         return _http(url or settings.api_url, token or configured)
@@ -42,7 +41,7 @@ def open_runtime(*, database_url: str | None = None, broker_url: str | None = No
     """Load the settings. Warn if they lead to a new embedded database, which usually means a missing variable."""
     from orderwright.entrypoints.bootstrap import Runtime
 
-    settings, _ = load({"database_url": database_url, "broker_url": broker_url}, warn=log.warning)
+    settings = _load_settings({"database_url": database_url, "broker_url": broker_url})
     uses_database = broker_url is None or broker_url == "pgmq://"
     if uses_database and not settings.database_url and not (settings.data_dir / "postgres").exists():
         log.warning(
@@ -54,13 +53,20 @@ def open_runtime(*, database_url: str | None = None, broker_url: str | None = No
     return Runtime(settings)
 
 
+def _load_settings(flags: dict[str, str | None]) -> "Settings":
+    from orderwright.application.settings.loader import load
+
+    settings, _ = load(flags, warn=log.warning)
+    return settings
+
+
 def _http(url: str, token: str) -> Callable[[], "HttpTransport"]:
     from orderwright.entrypoints.client.http_transport import HttpTransport
 
     return lambda: HttpTransport(url, token.strip())
 
 
-def _postgres(settings: Settings, actor: str) -> Callable[[], "PostgresTransport"]:
+def _postgres(settings: "Settings", actor: str) -> Callable[[], "PostgresTransport"]:
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
     from orderwright.entrypoints.demo.data_directory import with_dev_customer_page

@@ -5,12 +5,13 @@ from collections.abc import Iterable, Iterator, Mapping
 import msgspec
 from msgspec import Raw
 
+from orderwright.application import submission
 from orderwright.application.api.submission import MAX_BATCH_ORDERS
 from orderwright.application.concurrency.batches import batches_by_bytes
-from orderwright.application.intake.accept import Refused
-from orderwright.application.submission import MAX_BYTES, Refusal, parse_order, unreadable
+from orderwright.application.intake.outcomes import Refused
+from orderwright.application.submission import MAX_BYTES, Refusal, unreadable
+from orderwright.application.submission.encoding import as_utf8
 from orderwright.application.submission.input_types import Document, to_json
-from orderwright.application.submission.normalization import as_utf8
 
 
 def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:
@@ -33,5 +34,5 @@ def _embeddable(document: bytes) -> Raw:
             return msgspec.json.decode(document, type=Raw)
     except (msgspec.DecodeError, RecursionError):
         pass
-    parse_order(document)  # raises a more specific error
+    submission.parse_order(document)  # raises a more specific error
     raise unreadable("is not a JSON document")

@@ -21,7 +21,7 @@ from uuid import uuid4
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches, batches_by_bytes
 from orderwright.application.diagnostics.trace_context import trace_headers
-from orderwright.application.intake.accept import Outcome, Refused
+from orderwright.application.intake.outcomes import Outcome, Refused
 from orderwright.application.intake.reply_codec import decode_outcome
 from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, Refusal, parse_order

@@ -16,7 +16,7 @@ from orderwright.application.concurrency.file_lock import try_lock
 from orderwright.application.concurrency.waiting import wait_until
 from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import stop_left_behind
+from orderwright.entrypoints import bootstrap
 
 EXIT_TIMEOUT_S = 20.0
 MARKER_FILE = "demo.lock"
@@ -45,7 +45,7 @@ def fresh_demo_directory(directory: Path) -> Iterator[Path]:
         # The child processes of a killed run need time to exit.
         if not wait_until(lambda: try_lock(users.fileno()), timeout_s=EXIT_TIMEOUT_S):
             raise Misconfigured(f"another program is using {directory}: stop it, or choose another --data-dir")
-        stop_left_behind(directory / POSTGRES_DIR)
+        bootstrap.stop_left_behind(directory / POSTGRES_DIR)
         for name in GENERATED_PATHS:
             _remove(directory / name)
         fcntl.flock(users.fileno(), fcntl.LOCK_UN)

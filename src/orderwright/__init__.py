@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from orderwright.application.custom_steps.definition import StepResult as StepResult
     from orderwright.application.custom_steps.step_order import StepLine as StepLine
     from orderwright.application.custom_steps.step_order import StepOrder as StepOrder
-    from orderwright.application.intake.accept import Accepted as Accepted
-    from orderwright.application.intake.accept import AlreadyKnown as AlreadyKnown
-    from orderwright.application.intake.accept import Outcome as Outcome
-    from orderwright.application.intake.accept import Refused as Refused
+    from orderwright.application.intake.outcomes import Accepted as Accepted
+    from orderwright.application.intake.outcomes import AlreadyKnown as AlreadyKnown
+    from orderwright.application.intake.outcomes import Outcome as Outcome
+    from orderwright.application.intake.outcomes import Refused as Refused
     from orderwright.application.orders.business_rules import RuleOrder as RuleOrder
     from orderwright.application.projections.projection import Batch as Batch
     from orderwright.application.projections.projection import Projection as Projection
@@ -62,7 +62,7 @@ _EXPORTS_BY_MODULE = {
     "application.projections.projection": ("Batch", "Projection", "Table", "handles"),
     "application.submission": ("FieldError", "Refusal"),
     "application.submission.input_types": ("OrderInput",),
-    "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
+    "application.intake.outcomes": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
     "entrypoints.client.async_client": ("AsyncClient",),
     "entrypoints.client.client": ("Client",),
     "entrypoints.client.order_command_client": ("OrderDesk",),

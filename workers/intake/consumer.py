@@ -27,7 +27,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.files.text_files import UnreadableTextError, decode_text
-from orderwright.application.intake.accept import Outcome, Refused
+from orderwright.application.intake.outcomes import Outcome, Refused
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Consumer, Inbound
 from orderwright.application.submission import (
     CARD_DATA,

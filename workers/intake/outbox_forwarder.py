@@ -15,8 +15,8 @@ import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
-from orderwright.application.intake.accept import Refused
 from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
+from orderwright.application.intake.outcomes import Refused
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import INTAKE_QUEUE
 from orderwright.application.submission import Refusal, parse_order

@@ -21,7 +21,7 @@ import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.intake.accept import Outcome
+from orderwright.application.intake.outcomes import Outcome
 from orderwright.application.intake.reply_codec import encode_outcome
 from orderwright.application.ports.messaging import QUEUE_PREFIX, REPLY_QUEUE_PREFIX, Inbound, Outbound, Publisher
 

@@ -10,7 +10,7 @@ from werkzeug import Request
 from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
-from orderwright.application.submission.validation_errors import Refusal
+from orderwright.application.submission.refusal import Refusal
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.formatting import money

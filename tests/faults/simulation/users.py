@@ -11,7 +11,8 @@ from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.result import KeyConflict
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.submission.schema import OrderSubmission

@@ -11,9 +11,10 @@ from msgspec import structs
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.intake.accept import AlreadyKnown, Intake
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import AlreadyKnown
 from orderwright.application.orders.business_rules import HoldRule
-from orderwright.application.orders.order_detail import order_events
+from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.application.submission import parse_order
 from orderwright.domain import outside

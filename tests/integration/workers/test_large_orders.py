@@ -2,7 +2,8 @@
 
 from time import process_time
 
-from orderwright.application.intake.accept import Accepted, Intake
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.submission import encode_order, parse_order
 from orderwright.application.submission.schema import MAX_LINES

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Refused
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
 from orderwright.application.submission import Refusal
 from orderwright.entrypoints.client.order_producer import BrokerTransport, OrderProducer
 from tests.kit.corpus import document

@@ -5,7 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from orderwright.application.intake.accept import AlreadyKnown, Intake
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import AlreadyKnown
 from orderwright.application.settings.loader import load
 from orderwright.application.submission import content_hash
 from orderwright.application.time_input import parse_time

@@ -16,7 +16,7 @@ from pathlib import Path
 import orjson
 
 from orderwright.application.intake import parallel_submit
-from orderwright.application.intake.accept import Accepted, Outcome
+from orderwright.application.intake.outcomes import Accepted, Outcome
 from orderwright.application.intake.parallel_submit import ProcessPool, submit_parallel
 from orderwright.application.intake.submit_file import SubmitSettings
 from orderwright.application.submission import OrderSubmission

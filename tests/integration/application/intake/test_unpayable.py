@@ -2,7 +2,8 @@
 
 from pydantic import SecretStr
 
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused

@@ -6,8 +6,10 @@ from zoneinfo import ZoneInfo
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake
-from orderwright.application.submission.parse import encode_order, parse_order
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown
+from orderwright.application.submission.encoding import encode_order
+from orderwright.application.submission.parse import parse_order
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.imports import from_woocommerce
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore

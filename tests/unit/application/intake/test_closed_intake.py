@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from orderwright.application.intake.accept import Accepted, Intake
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted
 from orderwright.application.intake.submit_file import submit_lines
 from orderwright.application.intake.submit_report import UNREACHABLE, exit_code
 from orderwright.application.ports.messaging import Outbound

@@ -6,7 +6,8 @@ from threading import Event
 import pytest
 
 from orderwright.application.concurrency import call_batching
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Outcome, Refused
+from orderwright.application.intake.accept import Intake
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
 from orderwright.domain.order import OrderPlaced

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
-from orderwright.application.intake.accept import Accepted, Outcome
+from orderwright.application.intake.outcomes import Accepted, Outcome
 from orderwright.application.intake.submit_file import SubmitSettings, open_source, submit_lines
 from orderwright.application.intake.submit_report import MAX_REPORTED_REJECTIONS, SubmitReport, exit_code
 from orderwright.application.submission import NOT_UTF8, OrderSubmission

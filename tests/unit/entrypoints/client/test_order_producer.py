@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from orderwright.application.intake.accept import Accepted, Outcome, Refused
+from orderwright.application.intake.outcomes import Accepted, Outcome, Refused
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.client.order_producer import OrderProducer, open_transport

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.intake.reply_codec import decode_outcome, encode_outcome
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.submission import OrderSubmission, Refusal

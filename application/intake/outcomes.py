@@ -1,0 +1,37 @@
+"""The outcomes of submitting an order."""
+
+from dataclasses import dataclass
+
+from orderwright.application.submission import FieldError
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Accepted:
+    """The order is new and stored."""
+
+    order_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AlreadyKnown:
+    """An identical order was already accepted. Nothing changed."""
+
+    order_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Refused:
+    """The order was rejected and nothing was stored.
+
+    Attributes:
+        order_id: The submitted ID, or None if it could not be read.
+        errors: The invalid fields and the reasons.
+        is_known: True if an order with this ID but different content already exists.
+    """
+
+    order_id: str | None
+    errors: tuple[FieldError, ...]
+    is_known: bool = False
+
+
+Outcome = Accepted | AlreadyKnown | Refused
