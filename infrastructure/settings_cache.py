@@ -12,11 +12,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.settings_store import Revision
 
-log = structlog.get_logger()
+log = get_logger()
 
 
 class FileSettingsCache:

@@ -7,12 +7,12 @@ The warning appears once for each affected connection setting, such as `database
 from collections.abc import Iterable
 from functools import cache
 
-import structlog
 from psycopg.conninfo import conninfo_to_dict
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.loopback import is_loopback
 
-log = structlog.get_logger()
+log = get_logger()
 
 VERIFIED = "verify-full"
 

@@ -11,13 +11,12 @@ import threading
 from collections.abc import Callable, Sequence
 from datetime import datetime
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import jobs_calling
 
-log = structlog.get_logger()
+log = get_logger()
 
 REPEAT_AFTER_S = 2.0
 Credit = Callable[[Sequence[Step]], int]

@@ -11,8 +11,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-import structlog
-
 from orderwright.application.breakers import model
 from orderwright.application.breakers import outage_retry_exemption as exemption
 from orderwright.application.breakers.local_state import LocalBreakerState, TripReason
@@ -21,11 +19,12 @@ from orderwright.application.breakers.service_health import ServiceHealth, Servi
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain import errors
 from orderwright.domain.process.core.jobs import Job
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
-log = structlog.get_logger()
+log = get_logger()
 
 SLOT_S = 2.0
 MAX_CAS_ATTEMPTS = 50

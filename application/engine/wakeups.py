@@ -11,11 +11,10 @@ from collections import deque
 from collections.abc import Callable, Container, Iterable
 from time import monotonic
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import BrokerUnavailable
 
-log = structlog.get_logger()
+log = get_logger()
 
 SendWakeUps = Callable[[Iterable[tuple[str, str]]], None]
 

@@ -18,11 +18,11 @@ from datetime import UTC, datetime, tzinfo
 from functools import partial
 from time import monotonic
 
-import structlog
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
@@ -41,7 +41,7 @@ from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import require_order_id
 
-log = structlog.get_logger()
+log = get_logger()
 
 SendWakeUps = Callable[[Sequence[tuple[Step, str]]], None]
 TraceSubmissions = Callable[[Mapping[str, str]], AbstractContextManager[Mapping[str, str]]]

@@ -12,17 +12,19 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
-from typing import Any
-
-import structlog
-from structlog.typing import FilteringBoundLogger
+from typing import TYPE_CHECKING, Any
 
 from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore, LeaseTaken
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 
-log = structlog.get_logger()
+if TYPE_CHECKING:
+    from structlog.typing import FilteringBoundLogger
+
+
+log = get_logger()
 
 POLL_INTERVAL_S = 0.25
 TRUSTED_FRACTION = 0.9
@@ -51,7 +53,7 @@ class Lease:
         table: LeaseStore,
         clock: Callable[[], float],
         on_lost: Callable[[], object],
-        log: FilteringBoundLogger = log,
+        log: "FilteringBoundLogger" = log,
     ) -> None:
         self.grant = grant
         self.name = grant.name
@@ -114,7 +116,7 @@ class LeaseManager:
         time: timedelta = timedelta(seconds=10),
         *,
         clock: Callable[[], float] = boot_clock,
-        log: FilteringBoundLogger = log,
+        log: "FilteringBoundLogger" = log,
     ) -> None:
         self.table = table
         self.time = time

@@ -12,14 +12,13 @@ from contextlib import closing, suppress
 from operator import attrgetter
 from typing import Protocol
 
-import structlog
-
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
-log = structlog.get_logger()
+log = get_logger()
 
 WAIT_S = 10.0
 

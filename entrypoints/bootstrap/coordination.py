@@ -13,13 +13,11 @@ from itertools import chain
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-import structlog
-from structlog.typing import FilteringBoundLogger
-
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.rate_limiter import CallRates
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.concurrency.once import once
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.health_queries import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
@@ -40,6 +38,8 @@ from orderwright.infrastructure.postgres.settings_store import PostgresSettings,
 from orderwright.infrastructure.settings_cache import FileSettingsCache
 
 if TYPE_CHECKING:
+    from structlog.typing import FilteringBoundLogger
+
     from orderwright.infrastructure.etcd.client import Etcd
     from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
@@ -48,10 +48,10 @@ if TYPE_CHECKING:
 class Coordination(DatabaseBackedFactory):
     """Factory for leases and etcd status. Its connections close with `exit_stack`."""
 
-    def leases(self, process_type: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
+    def leases(self, process_type: str, *, log: "FilteringBoundLogger | None" = None) -> LeaseManager:
         """Create a lease manager that releases its leases on shutdown."""
         duration = timedelta(seconds=self._settings.lease_s)
-        leases = LeaseManager(self._table(), default_name(process_type), duration, log=log or structlog.get_logger())
+        leases = LeaseManager(self._table(), default_name(process_type), duration, log=log or get_logger())
         self._exit_stack.callback(leases.close)
         return leases
 

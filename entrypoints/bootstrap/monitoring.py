@@ -9,10 +9,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import structlog
-
 from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
 from orderwright.domain.errors import Misconfigured
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.monitoring.tracing import OtlpTracer
     from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 
-log = structlog.get_logger()
+log = get_logger()
 
 
 class Monitoring:

@@ -3,22 +3,21 @@
 The main loop of each process updates a heartbeat. Liveness checks use the heartbeat to detect a stuck process.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.engine.wakeups import WakeUpSender, skip_paused
+from orderwright.application.engine.wakeups import WakeUpSender
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
 from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap import process_config
+from orderwright.entrypoints.bootstrap.order_intake import intake
 from orderwright.entrypoints.process_tuning import fit_to_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
@@ -35,7 +34,6 @@ from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:
-    from orderwright.application.intake.accept import Intake
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.infrastructure.gateways.router import GatewayRouter
     from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
@@ -74,34 +72,6 @@ def step_worker(
         runtime.storage.store().restores, runtime.customers.erasure_log, runtime.customers.repeat_erasures
     )
     return process
-
-
-def intake(
-    runtime: "Runtime",
-    actor: str = "intake",
-    before_storing: Callable[[], object] = lambda: None,
-    *,
-    follow_up: Callable[[OrderView], Changes] = lambda _view: (),
-) -> "Intake":
-    """Build the service that accepts new orders."""
-    from orderwright.application.intake.accept import Intake
-
-    runtime.storage.durability()
-    live = runtime.live_settings.watcher()
-    return Intake(
-        runtime.storage.store(),
-        skip_paused(runtime.messaging.wakeup_sender(), lambda: live.current().paused),
-        runtime.policy(),
-        key_store=runtime.storage.key_store(),
-        actor=actor,
-        is_open=lambda: live.current().intake_open,
-        check_payable=runtime.gateway.payment_features.validate,
-        before_storing=before_storing,
-        prune_keys=lambda owners: runtime.customers.email_links().prune(owners),
-        zone=runtime.settings.zone,
-        trace=runtime.monitoring.submission_tracer(),
-        follow_up=follow_up,
-    )
 
 
 def intake_process(runtime: "Runtime", heartbeat: HeartbeatPort | None = None) -> "IntakeConsumer | IntakeWithOutbox":

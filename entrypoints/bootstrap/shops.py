@@ -27,7 +27,7 @@ from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.stock import SaleableStock, StockPublisher
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import encode_id
-from orderwright.entrypoints.bootstrap import processes
+from orderwright.entrypoints.bootstrap import order_intake
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits
 from orderwright.infrastructure.shops.platform import Platform, ShopContext
@@ -51,7 +51,7 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         shop,
         _import_options(runtime, shop),
         handler,
-        None if dry_run else lambda follow_up: processes.intake(runtime, f"shop:{name}", follow_up=follow_up),
+        None if dry_run else lambda follow_up: order_intake.intake(runtime, f"shop:{name}", follow_up=follow_up),
         stock_includes_orders=api.stock_includes_orders,
         other_shops=runtime.settings.shops.keys() - {name},
     )

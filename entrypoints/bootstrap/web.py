@@ -93,7 +93,7 @@ def pipeline_collector(runtime: Runtime) -> "Collector":
 
 @once
 def _intake(runtime: Runtime, actor: str) -> "Intake":
-    from orderwright.entrypoints.bootstrap.processes import intake
+    from orderwright.entrypoints.bootstrap.order_intake import intake
 
     return intake(runtime, actor)
 

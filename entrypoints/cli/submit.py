@@ -144,11 +144,11 @@ def _submit(
 ) -> "SubmitReport":
     from orderwright.application.intake.parallel_submit import submit_parallel
     from orderwright.application.intake.submit_file import submit_lines
-    from orderwright.entrypoints.bootstrap import processes
+    from orderwright.entrypoints.bootstrap import order_intake
 
     parallel = (_size(source) or 0) >= PARALLEL_MIN_BYTES and settings.rate is None
     with cli.runtime() as runtime, _process_pool(cli, settings, export) if parallel else nullcontext() as pool:
-        intake = processes.intake(runtime, actor="cli")
+        intake = order_intake.intake(runtime, actor="cli")
         stop = threading.Event()
         size = None if export else _size(source)
         display = _progress_bar(size) if sys.stderr.isatty() else nullcontext(_progress_lines())
@@ -183,12 +183,12 @@ def _process_pool(
     cli: Cli, settings: "SubmitSettings", export: "OrderFile | None"
 ) -> "AbstractContextManager[ProcessPool | None]":
     from orderwright.application.intake.parallel_submit import ProcessPool, process_count
-    from orderwright.entrypoints.bootstrap import Runtime, processes
+    from orderwright.entrypoints.bootstrap import Runtime, order_intake
 
     @contextmanager
     def open_intake(before_storing: Callable[[], None]) -> "Iterator[Intake | Importer]":
         with Runtime(cli.settings) as runtime:
-            intake = processes.intake(runtime, actor="cli", before_storing=before_storing)
+            intake = order_intake.intake(runtime, actor="cli", before_storing=before_storing)
             yield _importer(runtime, intake, export, settings) if export else intake
 
     if count := process_count():

@@ -160,9 +160,9 @@ def open_transport(url: str | None = None) -> Transport:
     try:
         if is_broker:
             return _open_broker_transport(runtime)
-        from orderwright.entrypoints.bootstrap import processes
+        from orderwright.entrypoints.bootstrap import order_intake
 
-        return DatabaseTransport(processes.intake(runtime, actor="producer"), runtime.close)
+        return DatabaseTransport(order_intake.intake(runtime, actor="producer"), runtime.close)
     except BaseException:
         runtime.close()
         raise

@@ -24,7 +24,7 @@ from orderwright.application.settings.loader import load
 from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.domain.id_encoding import encode_id
-from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap import Runtime, order_intake
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.sales_check import check_sales
@@ -168,7 +168,7 @@ class DemoRun:
 
     def _submit(self, runtime: Runtime, on_progress: Callable[[SubmitReport], None] | None = None) -> None:
         settings = SubmitSettings(rate=self._options.rate, batch=50)
-        intake = processes.intake(runtime, "demo")
+        intake = order_intake.intake(runtime, "demo")
         report = submit_lines(map(orjson.dumps, self._orders), intake, settings, on_progress=on_progress)
         if report.accepted != len(self._orders):
             self._failure = f"only {report.accepted} of {len(self._orders)} orders were accepted"

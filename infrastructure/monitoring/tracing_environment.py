@@ -6,9 +6,9 @@ application that embeds Orderwright.
 
 from collections.abc import Mapping
 
-import structlog
+from orderwright.application.diagnostics.lazy_logger import get_logger
 
-log = structlog.get_logger()
+log = get_logger()
 
 _TRACES_PATH = "/v1/traces"
 _EXPORTER = "OTEL_TRACES_EXPORTER"

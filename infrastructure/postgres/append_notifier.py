@@ -9,15 +9,15 @@ import time
 from collections.abc import Callable
 
 import psycopg
-import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres_failover import is_stale_primary
 from orderwright.infrastructure.sockets.self_pipe import Waker
 
-log = structlog.get_logger()
+log = get_logger()
 
 NOTIFY_INTERVAL_S = 0.5
 AWAKE_S = 1.5

@@ -12,7 +12,6 @@ from functools import cache, partial
 from typing import Any
 
 import psycopg
-import structlog
 from psycopg import errors as pg
 from psycopg.abc import Params
 from psycopg.conninfo import conninfo_to_dict
@@ -20,13 +19,14 @@ from psycopg.sql import Composed
 from psycopg_pool import ConnectionPool, PoolTimeout
 
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Poison, StoreUnavailable
 from orderwright.infrastructure import postgres_failover
 from orderwright.infrastructure.postgres.array_parameters import register_array_dumpers
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from orderwright.infrastructure.tls_warning import warn_if_database_unverified
 
-log = structlog.get_logger()
+log = get_logger()
 
 Connection = psycopg.Connection[tuple[Any, ...]]
 Query = bytes | str | Composed

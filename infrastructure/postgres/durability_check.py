@@ -2,14 +2,13 @@
 
 from collections.abc import Mapping
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.health_queries import ServerInfo
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore
 
-log = structlog.get_logger()
+log = get_logger()
 
 
 def require_durability(

@@ -13,8 +13,8 @@ from datetime import timedelta
 from typing import Any
 
 import psycopg
-import structlog
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import connect, is_pooled, translate_errors, with_timeout
@@ -22,7 +22,7 @@ from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres_failover import is_stale_primary
 
-log = structlog.get_logger()
+log = get_logger()
 _SQL = load("job_queue")
 
 

@@ -21,20 +21,20 @@ from importlib.resources.abc import Traversable
 from typing import Any, Literal, NamedTuple
 
 import psycopg
-import structlog
 from psycopg import sql
 from psycopg.errors import InsufficientPrivilege
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure.postgres.database import validate_dsn
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
 from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, session_pid
 
-log = structlog.get_logger()
+log = get_logger()
 
 Connection = psycopg.Connection[Any]
 Progress = Callable[[str], None]

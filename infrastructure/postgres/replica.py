@@ -9,8 +9,7 @@ from contextlib import ExitStack
 from threading import Lock
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, open_session, validate_dsn, with_timeout
 
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 
 T = TypeVar("T")
-log = structlog.get_logger()
+log = get_logger()
 
 POLL_INTERVAL_S = 0.02
 _CALL_TIMEOUT_S = 3.0

@@ -11,16 +11,16 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any
 
-import structlog
 from psycopg import errors as pg
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all, transaction
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 
-log = structlog.get_logger()
+log = get_logger()
 _SQL = load("stock")
 _TABLE_UNAVAILABLE = (pg.UndefinedTable, pg.InsufficientPrivilege)
 

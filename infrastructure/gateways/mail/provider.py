@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.settings.branding import Asset, read_logo, shop_name
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
@@ -13,7 +12,7 @@ from orderwright.infrastructure.gateways.provider import AdapterContext, CallLim
 if TYPE_CHECKING:
     from orderwright.infrastructure.gateways.mail.notifier import AlertMailer, SmtpNotifier
 
-log = structlog.get_logger()
+log = get_logger()
 
 _MAX_LOGO_BYTES = 200_000
 

@@ -10,7 +10,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.entrypoints.bootstrap import processes, shops
+from orderwright.entrypoints.bootstrap import order_intake, shops
 from tests.kit.memory.event_feed import MemoryFeed
 from tests.kit.memory.shops import MemoryShops
 from tests.kit.shop.connected import STAFF, ConnectedShop
@@ -51,7 +51,7 @@ class ConnectedMemoryShop(ConnectedShop):
         )
         client = SimpleNamespace(execute=lambda command: memory.handler.execute(command, actor="staff"))
         self.pipeline = SimpleNamespace(client=client, receive_stock=memory.receive)
-        with patch.object(processes, "intake", self._intake):
+        with patch.object(order_intake, "intake", self._intake):
             self.connector = shops.connector(self.runtime, "main", sleep=self.advance)
 
     def advance(self, seconds):

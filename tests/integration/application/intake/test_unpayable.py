@@ -8,7 +8,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap import Runtime, order_intake
 from tests.kit.intake_fakes import FakeWakeUps, FaultyStore, new_intake, order
 from tests.kit.servers.stripe import SECRET_KEY
 
@@ -64,7 +64,7 @@ def test_stripe_amount_limits_apply_at_intake(database: str) -> None:
         accept_data_loss=True,
     )
     with Runtime(settings) as runtime:
-        outcomes = processes.intake(runtime).accept(
+        outcomes = order_intake.intake(runtime).accept(
             [
                 priced("A", 1234, currency="KWD", payment={"token": "pi_1"}),
                 priced("B", 1230, currency="KWD", payment={"token": "pi_1"}),

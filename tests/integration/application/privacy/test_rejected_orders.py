@@ -9,7 +9,7 @@ from orderwright.application.submission import parse_order
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from orderwright.entrypoints.bootstrap.processes import intake
+from orderwright.entrypoints.bootstrap.order_intake import intake
 from tests.kit.postgres.projections import catch_up
 
 KEYS = "SELECT owner, cardinality(emails) FROM person_keys WHERE wrapped IS NOT NULL AND owner <> 'index' ORDER BY 1"

@@ -21,7 +21,7 @@ from orderwright.application.doctor import messaging
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import MAX_BYTES
-from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap import Runtime, order_intake, processes
 from orderwright.entrypoints.bootstrap.web import metrics_application
 from orderwright.infrastructure.outbox.reader import PostgresOutbox
 from orderwright.infrastructure.postgres.database import Database
@@ -145,7 +145,9 @@ def test_the_forwarder_waits_for_the_table_and_for_the_intake_to_open(empty_data
         return is_open.is_set()
 
     storage = runtime.storage
-    forwarder = OutboxForwarder(storage.outbox(), processes.intake(runtime), storage.dead_letters().add, is_open=poll)
+    forwarder = OutboxForwarder(
+        storage.outbox(), order_intake.intake(runtime), storage.dead_letters().add, is_open=poll
+    )
     with ThreadPoolExecutor() as pool, psycopg.connect(empty_database, autocommit=True) as connection:
         running = pool.submit(forwarder.run)
         try:

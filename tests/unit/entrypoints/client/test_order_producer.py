@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.intake.outcomes import Accepted, Outcome, Refused
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap import Runtime, order_intake
 from orderwright.entrypoints.client.order_producer import OrderProducer, open_transport
 from tests.kit.corpus import document, encoded
 
@@ -49,7 +49,7 @@ def test_runtime_is_closed_if_the_transport_fails_to_open(monkeypatch: pytest.Mo
     def record_close(runtime: Runtime) -> None:
         closed.append(runtime)
 
-    monkeypatch.setattr(processes, "intake", fail)
+    monkeypatch.setattr(order_intake, "intake", fail)
     monkeypatch.setattr(Runtime, "close", record_close)
     with pytest.raises(Misconfigured):
         open_transport("postgresql://127.0.0.1/shop")

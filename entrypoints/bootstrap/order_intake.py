@@ -1,0 +1,38 @@
+"""Build the service that accepts orders. Clients use it too, so this module imports no background process."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from orderwright.application.engine.wakeups import skip_paused
+from orderwright.application.intake.accept import Intake
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Changes
+
+if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+
+
+def intake(
+    runtime: "Runtime",
+    actor: str = "intake",
+    before_storing: Callable[[], object] = lambda: None,
+    *,
+    follow_up: Callable[[OrderView], Changes] = lambda _view: (),
+) -> Intake:
+    """Build the service that accepts new orders."""
+    runtime.storage.durability()
+    live = runtime.live_settings.watcher()
+    return Intake(
+        runtime.storage.store(),
+        skip_paused(runtime.messaging.wakeup_sender(), lambda: live.current().paused),
+        runtime.policy(),
+        key_store=runtime.storage.key_store(),
+        actor=actor,
+        is_open=lambda: live.current().intake_open,
+        check_payable=runtime.gateway.payment_features.validate,
+        before_storing=before_storing,
+        prune_keys=lambda owners: runtime.customers.email_links().prune(owners),
+        zone=runtime.settings.zone,
+        trace=runtime.monitoring.submission_tracer(),
+        follow_up=follow_up,
+    )
