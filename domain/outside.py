@@ -107,6 +107,7 @@ class PaymentAuthorized(Struct, frozen=True, kw_only=True):
 
 MUST_ACT = "customer_must_act"
 """Soft decline code: the bank requires customer action, such as authentication."""
+ANOTHER_ORDER = "payment_of_another_order"
 INVOICE_NOT_READABLE = "invoice_not_readable"
 INVOICE_NOT_SUPPORTED = "invoice_not_supported"
 NOTHING_PAID = "checkout_without_payment"
@@ -177,10 +178,16 @@ class PaymentRefunded(Struct, frozen=True, kw_only=True):
 
 
 class ReadPayments(Struct, frozen=True, kw_only=True):
-    """Request for the current state of an order's payments, by authorization reference or checkout token."""
+    """Request for the current state of an order's payments, by authorization reference or checkout token.
+
+    `tokens` are those that may name a checkout payment. `is_abandoned` means that the order was cancelled before any
+    authorization.
+    """
 
     order_id: str
     references: tuple[str, ...]
+    tokens: tuple[str, ...] = ()
+    is_abandoned: bool = False
 
 
 class RefundState(Struct, frozen=True, kw_only=True):
@@ -474,6 +481,10 @@ class Pending(Struct, frozen=True, kw_only=True):
     after: timedelta
 
 
+class PendingCheckout(Pending, frozen=True, kw_only=True):
+    """A pending authorization whose encrypted token names a checkout payment, which a later sync can read."""
+
+
 class ListedCall(Struct, frozen=True, kw_only=True, gc=False):
     """An entry in a provider's list of past operations. Without `amount`, it only shows that the order had a call."""
 
@@ -624,7 +635,10 @@ class PaymentReader(Protocol):
     """An optional extension of `PaymentGateway` that reveals changes made at the provider."""
 
     def read_payment(self, order_id: str, reference: str, /) -> PaymentState | None:
-        """Return the payment's current state, or None if the order has no such payment."""
+        """Return the payment's current state, or None if it does not exist or belongs to another order.
+
+        `reference` can also be a checkout token that `authorize` has never received.
+        """
 
 
 class Carrier(Protocol):

@@ -78,6 +78,9 @@ class CheckRunner:
     Attributes:
         unauthorized_service: The same service, called with an invalid bearer token.
         token: A payment token that the gateway accepts.
+        test_payment: Replaces `token`. Given an amount and whether to capture it, it pays at a test checkout and
+            returns the token, or None if the provider has no such payments.
+        reads_checkouts: Whether the provider declares checkout tokens.
         declined: A payment token that the gateway declines.
         sku: A SKU that the warehouse has in stock.
         one_capture: Whether the settings allow only one capture per authorization.
@@ -102,6 +105,8 @@ class CheckRunner:
     timeout_s: float = 30.0
     sleep: Callable[[float], object] = field(default=time.sleep)
     buys_labels: bool = False
+    test_payment: Callable[[Money, bool], str | None] | None = None
+    reads_checkouts: bool = False
 
     def new_order_id(self) -> str:
         """Return a new, unique order ID."""

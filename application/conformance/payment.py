@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Protocol
 
@@ -24,15 +25,41 @@ class PaymentSandbox(Protocol):
         """Return the checks of what the account supports."""
 
 
-def _authorize_request(runner: CheckRunner, amount: int = 1000) -> outside.AuthorizePayment:
+def _new_order(runner: CheckRunner, amount: int, token: str) -> outside.AuthorizePayment:
     order = runner.new_order_id()
-    return outside.AuthorizePayment(
-        key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=runner.token
-    )
+    return outside.AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=token)
+
+
+def _checkout_request(runner: CheckRunner, amount: int, *, captured: bool) -> outside.AuthorizePayment:
+    """Return the request of a new order, with a payment of its own if the provider has a test checkout."""
+    token = runner.test_payment(runner.money(amount), captured) if runner.test_payment else runner.token
+    if not token:
+        raise CheckSkipped(f"the provider's checkout has no {'captured' if captured else 'uncaptured'} payments")
+    return _new_order(runner, amount, token)
+
+
+def _authorize_request(runner: CheckRunner) -> outside.AuthorizePayment:
+    """Return a request for an authorization, or for a captured payment if the checkout always captures."""
+    with suppress(CheckSkipped):
+        return _checkout_request(runner, 1000, captured=False)
+    try:
+        return _checkout_request(runner, 1000, captured=True)
+    except CheckSkipped:
+        raise CheckFailed("the token of a test payment", "no token") from None
 
 
 def _authorize(runner: CheckRunner, amount: int = 1000) -> outside.PaymentAuthorized:
-    return runner.expect(_authorize_request(runner, amount), outside.PaymentAuthorized)
+    return runner.expect(_checkout_request(runner, amount, captured=False), outside.PaymentAuthorized)
+
+
+def _check_acceptance(runner: CheckRunner) -> None:
+    """Pay for two orders, so that the token of a single payment fails only this check."""
+    advice = "" if runner.test_payment else "; if a token names one checkout payment, pass --token-command instead"
+    for _ in range(2):
+        response = runner.send(_authorize_request(runner))
+        is_prepaid = runner.test_payment and isinstance(response, outside.PaymentCaptured)
+        if not (is_prepaid or isinstance(response, outside.PaymentAuthorized)):
+            raise CheckFailed(f"authorized{advice}", response)
 
 
 def _capture_request(
@@ -54,7 +81,11 @@ def _is_single_capture(runner: CheckRunner, authorization: outside.PaymentAuthor
 
 def _authorize_and_capture(runner: CheckRunner) -> tuple[str, str]:
     """Authorize and capture a payment, and return both references."""
-    authorization = _authorize(runner)
+    authorization = runner.send(_authorize_request(runner))
+    if isinstance(authorization, outside.PaymentCaptured):
+        return authorization.reference, authorization.reference
+    if not isinstance(authorization, outside.PaymentAuthorized):
+        raise CheckFailed("authorized", authorization)
     captured = runner.expect(_capture_request(runner, authorization, 1000), outside.PaymentCaptured)
     return authorization.reference, captured.reference
 
@@ -80,7 +111,7 @@ def _check_amount_and_expiry(runner: CheckRunner) -> None:
 def _check_decline(runner: CheckRunner) -> None:
     if not runner.declined:
         raise CheckSkipped("pass --declined TOKEN with a payment token that the gateway declines")
-    request = replace(_authorize_request(runner), token=runner.declined)
+    request = _new_order(runner, 1000, runner.declined)
     runner.expect_same(request, runner.expect(request, outside.PaymentDeclined))
 
 
@@ -161,7 +192,10 @@ def _check_key_reuse(runner: CheckRunner) -> None:
     refund = _refund_request(runner, _authorize_and_capture(runner), 500)
     runner.expect(refund, outside.PaymentRefunded)
     runner.expect_key_conflict(replace(refund, amount=runner.money(400)))
-    authorization = _authorize(runner)
+    try:
+        authorization = _authorize(runner)
+    except CheckSkipped:
+        return
     if not _is_single_capture(runner, authorization):
         capture = _capture_request(runner, authorization, 500)
         runner.expect(capture, outside.PaymentCaptured)
@@ -188,8 +222,57 @@ def _check_invalid_references(runner: CheckRunner) -> None:
     )
 
 
+def _check_prepayment(runner: CheckRunner) -> None:
+    request = _checkout_request(runner, 1234, captured=True)
+    captured = runner.expect(request, outside.PaymentCaptured)
+    if captured.amount != request.amount:
+        raise CheckFailed(f"the paid amount, 1234 {runner.currency} (minor units)", captured)
+    runner.expect_same(request, captured)
+    if runner.reads_checkouts:
+        state = _read(runner, request)
+        if state is None or state.reference != captured.reference:
+            raise CheckFailed(f"a state with the same reference, {captured.reference}", state or "no state")
+    refund = _refund_request(runner, (captured.reference, captured.reference), 600)
+    runner.expect_known(refund, runner.expect(refund, outside.PaymentRefunded))
+
+
+def _check_single_use(runner: CheckRunner) -> None:
+    first = _authorize_request(runner)
+    runner.send(first)
+    second = _new_order(runner, 1000, first.token)
+    runner.expect(second, outside.PaymentDeclined)
+    if runner.reads_checkouts and (state := _read(runner, second)):
+        raise CheckFailed("no state, because the payment belongs to another order", state)
+
+
+def _read(runner: CheckRunner, order: outside.AuthorizePayment) -> outside.PaymentState | None:
+    if not runner.reads_checkouts:
+        raise CheckSkipped("the provider declares no `checkout_prefixes`")
+    request = outside.ReadPayments(order_id=order.order_id, references=(), tokens=(order.token,))
+    return runner.expect(request, outside.PaymentStates).states.get(order.token)
+
+
+def _check_refund_without_authorization(runner: CheckRunner) -> None:
+    order = _checkout_request(runner, 1000, captured=True)
+    state = _read(runner, order)
+    if state is None or state.captured != order.amount:
+        raise CheckFailed("the state of a payment with 1000 captured (minor units)", state or "no state")
+    refund = runner.expect(_refund_request(runner, (state.reference, state.reference), 1000), outside.PaymentRefunded)
+    state = _read(runner, order)
+    if state is None or [(each.reference, each.ours) for each in state.refunds] != [(refund.reference, True)]:
+        raise CheckFailed(f"a state that lists the refund {refund.reference} as `ours`", state or "no state")
+
+
+def _check_void_without_authorization(runner: CheckRunner) -> None:
+    order = _checkout_request(runner, 1000, captured=False)
+    state = _read(runner, order)
+    if state is None or state.capturable != order.amount.amount:
+        raise CheckFailed("the state of a payment with 1000 capturable (minor units)", state or "no state")
+    runner.expect(outside.VoidPayment(key=f"{order.order_id}:void:1", authorization=order.token), outside.PaymentVoided)
+
+
 PAYMENT = (
-    Check("A payment can be authorized", _authorize),
+    Check("A payment can be authorized", _check_acceptance),
     Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
     Check.idempotency("Authorizations are idempotent", _authorize_request),
     Check("A declined payment is a regular response and is returned again on retry", _check_decline),
@@ -206,3 +289,10 @@ PAYMENT = (
     Check("Status lookups work for captures, refunds and voids", _check_status_lookups),
     Check.authentication(_authorize_request),
 )
+CHECKOUT = (
+    Check("A payment that the checkout captured is accepted and can be refunded", _check_prepayment),
+    Check("A checkout payment pays for only one order", _check_single_use),
+    Check("A cancelled order's captured payment can be read and refunded", _check_refund_without_authorization),
+    Check("A cancelled order's uncaptured payment can be read and voided", _check_void_without_authorization),
+)
+"""The further checks of a runner that has `test_payment`."""

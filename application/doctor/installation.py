@@ -56,6 +56,10 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         if service.warning:
             advice = "give the API key access to these resources in the provider's dashboard"
             yield Finding.warn(f"{service.name} permissions", service.warning, fix=advice)
+        if service.has_unread_payments:
+            why = "`sync_payments` is off, so an order that is cancelled before its authorization keeps its checkout payment"
+            fix = "set `sync_payments = true` for all processes, or declare `checkout_prefixes=()` if there are none"
+            yield Finding.warn("checkout payments", why, fix=fix)
 
 
 def simulated_services(services: health_queries.SimulatedServices) -> Finding:

@@ -95,6 +95,7 @@ class ServiceHealth(NamedTuple):
     error: str = ""
     remark: str = ""
     warning: str = ""
+    has_unread_payments: bool = False  # the adapter can read payments, but `sync_payments` is off
 
 
 class SimulatedServices(NamedTuple):

@@ -4,7 +4,7 @@ A webhook never changes an order directly. The webhook only prompts a worker to 
 external service. Workers also poll the service regularly. If a webhook is lost, the next poll updates the order.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
@@ -48,6 +48,11 @@ class WebhookSource(Struct, frozen=True, kw_only=True):
     secrets: Callable[[], Sequence[str]]
     verify: Callable[[str, bytes, Sequence[str]], object]
     parse: Callable[[bytes], WebhookEvent | None]
+
+    def __call__(self, headers: Mapping[str, str], body: bytes) -> WebhookEvent | None:
+        """Verify and parse a webhook. The names of the headers are lowercase."""
+        self.verify(headers.get(self.signature_header.lower(), ""), body, self.secrets())
+        return self.parse(body)
 
 
 class WebhookCounts(NamedTuple):

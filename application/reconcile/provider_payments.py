@@ -1,14 +1,14 @@
 """Compare the payments in the event store with the payments returned by the provider's API, in constant memory."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Protocol
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.providers import PaymentListing
 from orderwright.application.ports.store import QueryStore, RecordedEvent
 from orderwright.application.reconcile.payments import GRACE_PERIOD, read_payments
 from orderwright.domain.id_encoding import decode_id
@@ -20,22 +20,6 @@ from orderwright.domain.streams import order_of_key, require_order_id
 from orderwright.domain.values import format_money
 
 BUCKETS = 2**16
-
-
-class PaymentListing(Protocol):
-    """Read access to the provider's payments, except those of other installations."""
-
-    def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
-        """Yield the payments created at or after `since`."""
-
-    def changed_pages(self, since: datetime, references: Collection[str]) -> Iterator[Sequence[ProviderPayment]]:
-        """Yield the payments that were created or changed since then, and those with these references, once each.
-
-        Raises `CommandRefused` if the provider no longer knows the changes of that time.
-        """
-
-    def get(self, reference: str) -> ProviderPayment | None:
-        """Fetch one payment, or return None if the provider does not know it."""
 
 
 @dataclass(slots=True)

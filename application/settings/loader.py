@@ -35,7 +35,7 @@ PREFIX = "ORDERWRIGHT_"
 FILE = "orderwright.toml"
 TYPO_SIMILARITY = 0.85
 _UNPREFIXED_VARIABLES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
-_NESTED_SECRET = rf"(warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
+_NESTED_SECRET = rf"(provider_\w+|warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
 _LISTS = (
     "allow_simulated",
     "easypost_standard_rates",
@@ -106,6 +106,7 @@ def load(
         values |= layer | secrets
         origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
     _add_nested_secrets(values, environment)
+    _add_provider_options(values, environment)
     try:
         settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
     except ValidationError as error:
@@ -166,7 +167,7 @@ def _parse_collections(layer: dict[str, Any], origin: str) -> None:
 
 
 def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
-    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops"):
+    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops", "providers"):
         if isinstance(text := layer.get(name), str):
             try:
                 layer[name] = json.loads(text)
@@ -260,6 +261,27 @@ def _add_nested_secrets(values: dict[str, Any], environment: Mapping[str, str]) 
         for name, shop in shops.items():
             for field in SHOP_SECRETS if isinstance(shop, dict) else ():
                 _add_secret(shop, field, f"shop_{name}_{field}", f"shop {name}", environment)
+
+
+def _add_provider_options(values: dict[str, Any], environment: Mapping[str, str]) -> None:
+    """Treat each option of a custom provider as a secret, because only the provider knows which ones are."""
+    tables = values.get("providers", {})
+    if not isinstance(tables, dict) or not all(isinstance(table, dict) for table in tables.values()):
+        return  # the validation reports it
+    tables = {name: {key: _as_text(value) for key, value in table.items()} for name, table in tables.items()}
+    options = {(name, key) for name, table in tables.items() for key in table}
+    for variable in environment:
+        if match := re.fullmatch(rf"{PREFIX}PROVIDER_([A-Z0-9]+)_(\w+)", variable):
+            options.add((match[1].lower(), match[2].lower()))
+    for name, key in sorted({(name, key.removesuffix("_file")) for name, key in options}):
+        _add_secret(tables.setdefault(name, {}), key, f"provider_{name}_{key}", f"provider {name}", environment)
+    if tables:
+        values["providers"] = tables
+
+
+def _as_text(value: object) -> object:
+    """Write a number or a boolean as an environment variable would hold it."""
+    return json.dumps(value) if isinstance(value, int | float) else value
 
 
 def _add_secret(entry: dict[str, Any], field: str, setting: str, origin: str, environment: Mapping[str, str]) -> None:

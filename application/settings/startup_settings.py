@@ -29,6 +29,7 @@ from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
+PROVIDER_NAME = r"[a-z0-9]{1,40}"
 DEV_LOCK_FILE = "dev.lock"
 """The file in `data_dir` that `orderwright dev` locks while it runs, and leaves behind."""
 ALIASES = {
@@ -260,6 +261,9 @@ class Settings(BaseModel):
 
     # --- Stripe ---
 
+    providers: dict[Annotated[str, Field(pattern=f"^{PROVIDER_NAME}$")], dict[str, SecretStr]] = Field(
+        {}, description="options and secrets of custom providers, as a table for each provider's name"
+    )
     stripe_secret_key: SecretStr | None = Field(None, description="Stripe API key (sk_... or rk_...)")
     stripe_webhook_secret: SecretStr | None = Field(
         None,

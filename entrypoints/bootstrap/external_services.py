@@ -2,28 +2,34 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
 from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.ports.incoming_webhooks import WebhookSource
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.providers import PaymentListing, Service
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.missing_settings import missing_settings
-from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures, ProductNames
+from orderwright.infrastructure.gateways.provider import (
+    AdapterContext,
+    EventParser,
+    PaymentFeatures,
+    ProductNames,
+    ProviderDescription,
+)
 
 if TYPE_CHECKING:
-    from orderwright.application.conformance.payment import PaymentSandbox
     from orderwright.application.engine.wakeups import SendWakeUps
     from orderwright.application.ports.health_queries import ServiceHealth, SimulatedServices
     from orderwright.application.ports.shipping_labels import CarrierShipments
-    from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
     from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
@@ -50,14 +56,37 @@ class Gateway:
         """The limits and abilities of the payment service."""
         return providers.payment_features(self._settings)
 
+    @once
+    def payment_provider(self) -> ProviderDescription | None:
+        """Return the built-in or custom payment provider, or None if it is an HTTP service or cannot be imported."""
+        return providers.load_if_installed("payment", self._settings)
+
+    def validate_payment(self, amount: Money, token: str) -> None:
+        """Raise `CommandRefused` if the payment provider can never charge the amount to the token."""
+        provider = self.payment_provider()
+        if provider and provider.validate:
+            provider.validate(amount, token)
+
     def router(
         self, bindings: PaymentBindings, shipments: "CarrierShipments", product_names: ProductNames | None = None
     ) -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
-        from orderwright.infrastructure.gateways.adapter_selection import build_router
+        from orderwright.infrastructure.gateways.adapter_selection import SYNC_REQUIRED, build_router
+        from orderwright.infrastructure.gateways.health import lacks_payment_sync
+        from orderwright.infrastructure.gateways.simulated_services import SimulationGuard, can_mix_live_and_simulated
 
-        self.refuse_harmful_simulation()
-        return build_router(self._settings, self._exit_stack, bindings, shipments, product_names)
+        settings = self._settings
+        if lacks_payment_sync(settings):
+            raise Misconfigured(SYNC_REQUIRED)
+        if not can_mix_live_and_simulated(settings):
+            return build_router(settings, self._exit_stack, bindings, shipments, product_names)
+        services = self.simulated_services()
+        _refuse_harmful_simulation(services)
+        is_live = bool(services.live_connections)
+        router = build_router(settings, self._exit_stack, bindings, shipments, product_names, is_live=is_live)
+        if is_live:  # a simulator refuses this router's requests
+            return router
+        return replace(router, guard=SimulationGuard(settings, services.unknown, _refuse_harmful_simulation))
 
     def missing_settings(self) -> list[str]:
         """Describe each required setting that has no value, with its valid values."""
@@ -97,13 +126,10 @@ class Gateway:
 
     def refuse_harmful_simulation(self) -> None:
         """Raise `Misconfigured` if simulated payment or shipping could act on a live provider or a real shop."""
-        if not any(providers.live_connections(self._settings)):
-            return
-        from orderwright.application.doctor.installation import simulated_services
+        from orderwright.infrastructure.gateways.simulated_services import can_mix_live_and_simulated
 
-        finding = simulated_services(self.simulated_services())
-        if finding.state == "fail":
-            raise Misconfigured(f"these services are simulated: {finding.why}; {finding.fix}")
+        if can_mix_live_and_simulated(self._settings):
+            _refuse_harmful_simulation(self.simulated_services())
 
     def custom_steps(self) -> "CustomStepCaller":
         """Import the shop's custom steps and build their adapter. Raises `Misconfigured`."""
@@ -129,7 +155,7 @@ class Gateway:
 
         return invalid_token_router(name, self._settings, self._exit_stack)
 
-    def mode(self, name: str) -> str:
+    def mode(self, name: Service) -> str:
         """Return the service's mode: "test", "live" or "" if unreported. Raises if the service is unusable."""
         from orderwright.infrastructure.gateways.health import mode
 
@@ -155,16 +181,12 @@ class Gateway:
 
         return health_error(self._settings.gateway_url or "", headers=auth_headers(self._settings))
 
-    def payment_sandbox(self) -> "PaymentSandbox | None":
-        """Return the payment provider's additions to `services check`, if it has any."""
-        return self.payment_features.sandbox(AdapterContext(self._settings, self._exit_stack))
-
-    def payment_listing(self, bindings: PaymentBindings) -> "PaymentListing":
+    def payment_listing(self, bindings: PaymentBindings) -> PaymentListing:
         """Return read access to the payments at a provider that lists them. Raises `Misconfigured`."""
-        listing = self.payment_features.listing
-        if listing is None:
+        provider = self.payment_provider()
+        if provider is None or provider.listing is None:
             raise Misconfigured(f"the payment service `{self._settings.payment_service}` cannot list its payments")
-        return listing(AdapterContext(self._settings, self._exit_stack, bindings))
+        return provider.listing(provider.open(AdapterContext(self._settings, self._exit_stack, bindings)))
 
     @staticmethod
     def export(file: Path) -> "Iterator[ExportedPayment] | None":
@@ -206,14 +228,14 @@ class Webhooks(DatabaseBackedFactory):
         """Return the inbox of received webhooks."""
         return self._storage.store().webhooks
 
-    def sources(self) -> dict[str, WebhookSource]:
-        """Return the webhook source of each provider that has a signing secret. Raises `Misconfigured`."""
-        return dict(providers.webhook_sources(self._settings))
+    def sources(self) -> dict[str, EventParser]:
+        """Return the webhook parser of each provider that accepts webhooks. Raises `Misconfigured`."""
+        return providers.webhook_parsers(self._settings)
 
     @staticmethod
     def secret_settings() -> list[str]:
         """Return the names of the settings that hold the providers' signing secrets."""
-        return sorted(provider.webhooks.secret_setting for provider in providers.PROVIDERS if provider.webhooks)
+        return sorted(filter(None, (provider.webhook_secret_setting for provider in providers.PROVIDERS)))
 
     def service_secrets(self) -> Callable[[], Sequence[str]] | None:
         """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
@@ -239,3 +261,11 @@ class Webhooks(DatabaseBackedFactory):
             (lambda: catch_up(store.webhooks, list_events, interval)) if list_events else lambda: None,
             carriers={provider.name for provider in providers.PROVIDERS if provider.service == "carrier"},
         )
+
+
+def _refuse_harmful_simulation(services: "SimulatedServices") -> None:
+    from orderwright.application.doctor.installation import simulated_services
+
+    finding = simulated_services(services)
+    if finding.state == "fail":
+        raise Misconfigured(f"these services are simulated: {finding.why}; {finding.fix}")

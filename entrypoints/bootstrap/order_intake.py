@@ -29,7 +29,7 @@ def intake(
         key_store=runtime.storage.key_store(),
         actor=actor,
         is_open=lambda: live.current().intake_open,
-        check_payable=runtime.gateway.payment_features.validate,
+        check_payable=runtime.gateway.validate_payment,
         before_storing=before_storing,
         prune_keys=lambda owners: runtime.customers.email_links().prune(owners),
         zone=runtime.settings.zone,

@@ -116,6 +116,7 @@ def retries(settings: Settings) -> RetryTable:
 def policy(settings: Settings) -> Policy:
     """Build the process manager's timeouts and business rules."""
     payments = providers.payment_features(settings)
+    provider = providers.selected("payment", settings)
     return Policy(
         label_keys_expire=not ((carrier := providers.selected("carrier", settings)) and carrier.keeps_label_keys),
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
@@ -139,7 +140,8 @@ def policy(settings: Settings) -> Policy:
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         has_gateway=payments.has_gateway,
         sync_payments=payments.has_gateway and (settings.sync_payments or payments.reports_state),
-        paid_before=payments.prepaid_token_prefixes,
+        paid_before=(provider.checkout_prefixes or ()) if provider else (),
+        reads_encrypted_tokens=providers.reads_encrypted_tokens(settings),
         zone=settings.zone,
     )
 

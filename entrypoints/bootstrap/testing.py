@@ -12,6 +12,7 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.sql import SQL, Identifier, Literal
 from pydantic import SecretStr
 
+from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
@@ -19,8 +20,11 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import processes
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import Services
+from orderwright.infrastructure.gateways.health import mode
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.postgres.database import connect
@@ -39,7 +43,6 @@ REQUIRED_SETTINGS = {
 DUE_WITHIN = timedelta(seconds=2)
 """The pipeline waits for jobs that are due this soon, such as retries. Later jobs count as timers."""
 _APPLICATION = "orderwright tests"
-_SERVICE_SETTINGS = {f"{name}_service" for name in ("payment", "carrier", "warehouse", "risk", "mail")}
 _OFFLINE_SERVICES = {"", "manual", "none", "rules"}
 
 
@@ -99,24 +102,40 @@ class InProcessPipeline:
         return "the projections" if result.more or result.held_back else ""
 
     def _gateways(self, runtime: Runtime) -> GatewayRouter:
-        """Use the fake services, except where the settings select a built-in adapter that makes no calls."""
+        """Use the fake services, except for built-in adapters that make no calls and custom ones in test mode."""
         settings, fakes = runtime.settings, self.services
-        for name, value in settings:
-            if name in _SERVICE_SETTINGS and value not in _OFFLINE_SERVICES:
-                raise Misconfigured(f"the test pipeline never calls external services; remove the setting {name}")
+        for service in providers.SERVICES:
+            _require_harmless(service, settings)
         for warehouse in settings.warehouses:
             if warehouse.has_external_service:
                 raise Misconfigured(
                     f"the test pipeline never calls external services; set the service of {warehouse.id} to manual"
                 )
-        built_in = Services(AdapterContext(settings, ExitStack()))
+        exit_stack = ExitStack()
+        runtime.on_close(exit_stack.close)
+        configured = Services(AdapterContext(settings, exit_stack, runtime.storage.store().payment_bindings))
+        payments = configured.payments() if settings.payment_service else fakes.payments
+        router = fakes.gateways()
         return replace(
-            fakes.gateways(),
-            payments=built_in.payments() if settings.payment_service else fakes.payments,
-            risk=built_in.risk() if settings.risk_service else fakes.risk,
-            carrier=built_in.carrier() if settings.carrier_service else fakes.carrier,
-            mail=built_in.notifier() if settings.mail_service else fakes.mail,
+            router,
+            payments=payments,
+            checkouts=configured.checkouts(payments) if settings.payment_service else None,
+            risk=configured.risk() if settings.risk_service else fakes.risk,
+            carrier=configured.carrier() if settings.carrier_service else fakes.carrier,
+            mail=configured.notifier() if settings.mail_service else fakes.mail,
+            label_defaults=LabelDefaults(settings) if settings.carrier_service else router.label_defaults,
+            warehouse=router.warehouse if settings.warehouse_service in _OFFLINE_SERVICES else configured.warehouse(),
         )
+
+
+def _require_harmless(service: Service, settings: Settings) -> None:
+    name = f"{service}_service"
+    choice = getattr(settings, name)
+    if providers.is_import_path(choice):
+        if mode(service, settings) != "test":
+            raise Misconfigured(f'the test pipeline uses the adapter in {name} only if its `mode()` returns "test"')
+    elif choice not in _OFFLINE_SERVICES:
+        raise Misconfigured(f"the test pipeline never calls external services; remove the setting {name}")
 
 
 @contextmanager

@@ -5,9 +5,12 @@ type.
 """
 
 import json
+import shlex
+import subprocess
 import sys
 from collections.abc import Iterable
 from dataclasses import asdict
+from functools import partial
 from itertools import tee
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -21,6 +24,7 @@ from orderwright.entrypoints.cli.output import cell
 
 if TYPE_CHECKING:
     from orderwright.application.conformance import CheckResult
+    from orderwright.domain.values import Money
 
 app = group("services", "Test a custom external service, such as a carrier, or print the API that it must implement.")
 
@@ -48,6 +52,13 @@ def check(  # noqa: PLR0913 - one parameter per option
         ),
     ] = False,
     token: Annotated[str, typer.Option(help="payment token to use for testing an approved payment")] = _TEST_TOKEN,
+    token_command: Annotated[
+        str,
+        typer.Option(
+            help="command that pays at a test checkout and prints the token, or nothing if the provider has no such "
+            "payments; it receives the amount in minor units, the currency, and `authorized` or `captured`"
+        ),
+    ] = "",
     declined: Annotated[str, typer.Option(help="payment token to use for testing a declined payment")] = "",
     currency: Annotated[
         str, typer.Option(help="currency to use when testing a payment service or a risk service")
@@ -73,6 +84,7 @@ def check(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
     from orderwright.application.conformance.carrier import allowed_rates_check
     from orderwright.application.conformance.check import TEST_ADDRESS
+    from orderwright.application.conformance.payment import CHECKOUT
 
     if warehouse and (name != "warehouse" or service):
         raise Usage("--warehouse selects a warehouse service from the settings; use `services check warehouse` alone")
@@ -83,7 +95,15 @@ def check(  # noqa: PLR0913 - one parameter per option
         gateway = adapters.single_service(name)
         _require_test_mode(adapters.mode(name), is_test=sandbox)
         checks = list(CHECKS[name])
-        if name == "payment" and (account := adapters.payment_sandbox()):
+        provider = adapters.payment_provider() if name == "payment" else None
+        test_payment = None
+        if name == "payment" and token_command:
+            test_payment = partial(_run_token_command, token_command, timeout)
+        elif provider and provider.test_payment and token == _TEST_TOKEN:
+            test_payment = partial(provider.test_payment, gateway.payments)
+        if test_payment:
+            checks += CHECKOUT
+        elif provider and (account := provider.payments.sandbox(gateway.payments)):
             checks += account.checks()
             if token == _TEST_TOKEN:
                 token = account.test_token()
@@ -92,6 +112,8 @@ def check(  # noqa: PLR0913 - one parameter per option
             service=gateway,
             unauthorized_service=adapters.with_invalid_token(name),
             token=token,
+            test_payment=test_payment,
+            reads_checkouts=bool(test_payment and gateway.checkouts and gateway.checkouts.prefixes()),
             declined=declined,
             currency=currency,
             sku=parse_id(sku, "--sku"),
@@ -125,6 +147,15 @@ def openapi(
     from orderwright.entrypoints.bootstrap import service_protocol
 
     typer.echo(json.dumps(service_protocol(name or ""), indent=2))
+
+
+def _run_token_command(command_line: str, timeout_s: float, amount: "Money", captured: bool) -> str | None:
+    payment = [str(amount.amount), amount.currency, "captured" if captured else "authorized"]
+    try:
+        output = subprocess.check_output([*shlex.split(command_line), *payment], text=True, timeout=timeout_s)
+    except (OSError, ValueError, subprocess.SubprocessError) as error:
+        raise Misconfigured(f"--token-command failed: {error}") from None
+    return output.strip() or None
 
 
 def _require_test_mode(mode: str, *, is_test: bool) -> None:

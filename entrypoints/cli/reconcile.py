@@ -68,7 +68,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     days: Annotated[
         int | None,
         typer.Option(
-            help="number of past days whose payments are compared; valid only when payments are read from Stripe's API",
+            help="number of past days whose payments are compared; valid only when payments are read from the provider's API",
             min=1,
             max=36_500,
         ),
@@ -201,12 +201,13 @@ def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) ->
 def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
     features = runtime.gateway.payment_features
-    can_list = features.listing and not scope.statement
+    provider = None if scope.statement else runtime.gateway.payment_provider()
+    can_list = provider and provider.listing
     if can_list and (features.has_credentials(runtime.settings) or not scope.count_file):
         return _compare_provider(runtime, scope, summary_lines)
     if scope.days:
         raise typer.BadParameter(
-            "this option applies only when payments are read from Stripe's API, not from a --statement file",
+            "this option applies only when payments are read from the provider's API, not from a --statement file",
             param_hint="--days",
         )
     if not features.has_gateway and not scope.statement:
@@ -258,7 +259,7 @@ def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str
         comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, scope.timeout, show)
         differences = comparison.compare_changes(scope.since) if scope.since else comparison.compare()
         yield from _suggest_sync(differences, summary_lines)
-    summary_lines.append(f"{comparison.compared} payments at Stripe compared")
+    summary_lines.append(f"{comparison.compared} payments at the provider compared")
 
 
 def _compare_export(
@@ -278,7 +279,7 @@ def _suggest_sync(differences: Iterator["Difference"], summary_lines: list[str])
         found |= bool(difference.order_id)
         yield difference
     if found:
-        summary_lines.append("to record changes made at Stripe, run: orderwright payments sync ORDER")
+        summary_lines.append("to record changes made at the provider, run: orderwright payments sync ORDER")
 
 
 def _read_stock_count(cli: Cli, path: Path) -> Mapping[str, int]:

@@ -84,7 +84,7 @@ def submit(  # noqa: PLR0913 - one argument per option
             from orderwright.application.imports.converted_batch import preview
             from orderwright.entrypoints.bootstrap.external_services import Gateway
 
-            check_payable = Gateway(cli.settings, stack).payment_features.validate
+            check_payable = Gateway(cli.settings, stack).validate_payment
             result = preview(export, keep=PREVIEW_ORDERS, rejects=rejects_file, check_payable=check_payable)
             _print_preview(cli, result, rejects)
             return exit_code(result.report)

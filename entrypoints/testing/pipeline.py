@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 class Pipeline:
     """The real pipeline on a temporary database, with fake services. Get one from the fixture `orderwright_pipeline`.
 
-    The pipeline never calls a real provider. Leave `payment_service` and the other `*_service` settings unset, or
-    select a built-in option that makes no external calls: `manual`, `none` or `rules`, depending on the service. Any
-    other value raises `Misconfigured`.
+    The pipeline never calls a live provider. Leave `payment_service` and the other `*_service` settings unset, or
+    select a built-in option that makes no external calls: `manual`, `none` or `rules`, depending on the service. You
+    can also select your own Python adapter if its `mode()` returns "test". Any other value raises `Misconfigured`.
 
     It does call your custom steps, including their URLs.
 

@@ -1,4 +1,4 @@
-"""Incoming webhooks at /webhooks/stripe, /webhooks/easypost, /webhooks/shops/NAME and /webhooks/services.
+"""Incoming webhooks at /webhooks/PROVIDER, /webhooks/shops/NAME and /webhooks/services.
 
 An endpoint verifies the signature, saves the webhook in the database and responds. A background worker then fetches the
 current status from the sending service and updates the order. If a webhook is lost, periodic polling finds the same
@@ -24,7 +24,6 @@ from orderwright.application.ports.incoming_webhooks import (
     SERVICES,
     SHOP_ORDER,
     WebhookEvent,
-    WebhookSource,
 )
 from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, UndecodableMessage
@@ -55,7 +54,7 @@ def create_webhooks(runtime: Runtime) -> tuple[WSGIApplication, InboxProcessor]:
     endpoints = signed_endpoints(runtime)
     if not endpoints:
         raise Misconfigured(
-            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, to verify signatures "
+            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, or a custom provider with `webhooks`, to verify signatures "
             "(docs/how-to/external-services.md)"
         )
     inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
@@ -78,10 +77,9 @@ class _ServiceWebhook(BaseModel):
     key: Annotated[str, Field(max_length=1000, pattern=IDEMPOTENCY_KEY_PATTERN)]
 
 
-def _provider_endpoint(source: WebhookSource) -> Endpoint:
+def _provider_endpoint(parse: Callable[[Mapping[str, str], bytes], WebhookEvent | None]) -> Endpoint:
     def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
-        source.verify(request.headers.get(source.signature_header, ""), body, source.secrets())
-        return source.parse(body)
+        return parse({name.lower(): value for name, value in request.headers}, body)
 
     return endpoint
 

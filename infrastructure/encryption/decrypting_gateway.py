@@ -33,10 +33,13 @@ from orderwright.domain.outside import (
     LostCall,
     LostCalls,
     NotifyCustomer,
+    PaymentStates,
     PickParcel,
+    ReadPayments,
     Refused,
     Request,
     StepSubject,
+    VoidPayment,
 )
 from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, parse_stored_token
 from orderwright.domain.shipping import LabelDocument
@@ -84,6 +87,8 @@ class DecryptingGateway:
         self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
     ) -> Answer:
         """Decrypt and send the request, then encrypt the files and step data in the response."""
+        if isinstance(request, ReadPayments) and request.tokens:
+            return self._read_payments(request, before_acting)
         request = self._decrypt_tokens(request)
         if not isinstance(request, _PERSONAL_REQUESTS):
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
@@ -131,7 +136,23 @@ class DecryptingGateway:
             return self._encrypt_label(response, key, owner, person, may_defer=False)
         return response
 
+    def _read_payments(self, request: ReadPayments, before_acting: Callable[[], object]) -> Answer:
+        """Send the decrypted tokens, except erased ones, and return their states under the stored tokens."""
+        tokens = {stored: token for stored in request.tokens if (token := self._decrypt_token(stored))}
+        decrypted = replace(request, tokens=tuple(tokens.values()))
+        response = self._gateway.call(decrypted, inquire_first=False, before_acting=before_acting)
+        if not isinstance(response, PaymentStates):
+            return response
+        names = {reference: reference for reference in request.references} | tokens
+        states = response.states
+        return PaymentStates(states={stored: states[name] for stored, name in names.items() if name in states})
+
     def _decrypt_tokens(self, request: Request) -> Request:
+        if isinstance(request, VoidPayment) and parse_stored_token(request.authorization).owner:
+            token = self._decrypt_token(request.authorization)  # of a checkout payment that the order never used
+            if token is None:
+                raise Poison("the payment token of this order was erased; void the payment at the provider")
+            return replace(request, authorization=token)
         if isinstance(request, AuthorizePayment):
             token = self._decrypt_token(request.token)
             if token is None:

@@ -7,19 +7,27 @@ from typing import Any
 from pydantic import SecretStr
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.providers import Service
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.user_code import import_object
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
+from orderwright.infrastructure.gateways.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
-from orderwright.infrastructure.gateways.no_payments import NoPaymentGateway
-from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, ProductNames
+from orderwright.infrastructure.gateways.provider import (
+    MAX_CONNECTIONS,
+    AdapterContext,
+    ProductNames,
+    ProviderDescription,
+)
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 HTTP_MAX_CONCURRENCY = 256
+SYNC_REQUIRED = (
+    "the payment service declares checkout tokens or a listing, so set `sync_payments = true` for all processes"
+)
 
 
 def build_router(
@@ -28,11 +36,15 @@ def build_router(
     bindings: PaymentBindings | None = None,
     shipments: CarrierShipments | None = None,
     product_names: ProductNames | None = None,
+    *,
+    is_live: bool = False,
 ) -> GatewayRouter:
-    """Build a router for all configured services. Raises `Misconfigured`."""
-    services = Services(AdapterContext(settings, exit_stack, bindings, shipments, product_names))
+    """Build a router for all services. `is_live` means that a custom one reports live mode. Raises `Misconfigured`."""
+    services = Services(AdapterContext(settings, exit_stack, bindings, shipments, product_names), is_live=is_live)
+    payments = services.payments()
     return GatewayRouter(
-        payments=services.payments(),
+        payments=payments,
+        checkouts=services.checkouts(payments),
         carrier=services.carrier(),
         mail=services.notifier(),
         risk=services.risk(),
@@ -71,7 +83,13 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
     }
     port = ports[name]()
     return GatewayRouter(
-        payments=port, carrier=port, mail=port, risk=port, warehouse=port, label_defaults=LabelDefaults(settings)
+        checkouts=_checkout_payments(port, AdapterContext(settings, exit_stack)) if name == "payment" else None,
+        payments=port,
+        carrier=port,
+        mail=port,
+        risk=port,
+        warehouse=port,
+        label_defaults=LabelDefaults(settings),
     )
 
 
@@ -91,7 +109,8 @@ class Services:
     Adapters close with the context's `exit_stack`. For `cooperative_services` and `max_concurrency`, see `GatewayRouter`.
     """
 
-    def __init__(self, context: AdapterContext) -> None:
+    def __init__(self, context: AdapterContext, *, is_live: bool = False) -> None:
+        self._is_live = is_live or any(providers.live_connections(context.settings))
         self._context = context
         self._settings = context.settings
         self._exit_stack = context.exit_stack
@@ -100,8 +119,14 @@ class Services:
 
     def payments(self) -> outside.PaymentGateway:
         """Build the payment gateway adapter."""
-        gateway: outside.PaymentGateway = self._adapter("payment", http.HttpPaymentGateway, {"none": NoPaymentGateway})
+        gateway: outside.PaymentGateway = self._adapter("payment", http.HttpPaymentGateway, {})
         return gateway
+
+    def checkouts(self, gateway: outside.PaymentGateway) -> CheckoutPayments | None:
+        """Build the handling of the checkout payments of a gateway whose tokens are encrypted."""
+        if provider := providers.load("payment", self._settings):
+            require_payment_sync(provider, gateway, self._settings)
+        return _checkout_payments(gateway, self._context) if providers.reads_encrypted_tokens(self._settings) else None
 
     def carrier(self) -> outside.Carrier:
         """Build the carrier adapter."""
@@ -132,7 +157,9 @@ class Services:
 
     def own_warehouse(self, warehouse_id: str) -> outside.Warehouse:
         """Build the adapter for the service that a warehouse names, with its own connections and token."""
-        own = Services(AdapterContext(self._settings.of_warehouse(warehouse_id), self._exit_stack))
+        own = Services(
+            AdapterContext(self._settings.of_warehouse(warehouse_id), self._exit_stack), is_live=self._is_live
+        )
         name = f"warehouse:{warehouse_id}"
         try:
             adapter = own.warehouse()
@@ -145,20 +172,19 @@ class Services:
         return adapter
 
     def _adapter(
-        self, service: str, http_adapter: Callable[[ConnectionPool], Any], factories: dict[str, Callable[[], Any]]
+        self, service: Service, http_adapter: Callable[[ConnectionPool], Any], factories: dict[str, Callable[[], Any]]
     ) -> Any:  # noqa: ANN401 - a port
         """Build the adapter that the setting `SERVICE_service` selects."""
-        if provider := providers.selected(service, self._settings):
-            if provider.max_concurrency is not None:
-                self.cooperative_services.add(service)
-                self.max_concurrency[service] = provider.max_concurrency
-            return provider.build(self._context)
-        value = str(getattr(self._settings, f"{service}_service"))
-        if value in factories:
-            return factories[value]()
-        if "://" in value or not value:
+        provider = providers.load(service, self._settings)
+        if provider is None:
+            value = str(getattr(self._settings, f"{service}_service"))
+            if value in factories:
+                return factories[value]()
             return http_adapter(self._connection_pool(service, value or self._settings.gateway_url))
-        adapter = custom_adapter(f"{service}_service", value)
+        if provider.max_concurrency is not None:
+            self.cooperative_services.add(service)
+            self.max_concurrency[service] = provider.max_concurrency
+        adapter = provider.open(self._context)
         ceiling = getattr(adapter, "adaptive_concurrency", None)
         if type(ceiling) is int and ceiling > 0:
             self.max_concurrency[service] = min(ceiling, MAX_CONNECTIONS)
@@ -170,7 +196,7 @@ class Services:
                 f"neither `gateway_url` nor `{service}_service` is set: set one of them to the service's URL"
             )
         headers = auth_headers(self._settings) or {}
-        if providers.forbids_simulator(service, self._settings):
+        if self._is_live and providers.must_be_real(service, self._settings):
             headers["orderwright-live"] = "true"  # a simulator that started after this process refuses such requests
         pool = ConnectionPool(url, threads=MAX_CONNECTIONS, deadline_s=self._settings.call_deadline_s, headers=headers)
         self._exit_stack.callback(pool.close)
@@ -185,9 +211,24 @@ def auth_headers(settings: Settings) -> dict[str, str] | None:
     return {"authorization": f"Bearer {token.get_secret_value()}"} if token else None
 
 
-def custom_adapter(name: str, path: str) -> Any:  # noqa: ANN401 - a port
-    """Call the factory at the path `package.module:factory`, which the setting `name` holds."""
-    try:
-        return import_object(path)()
-    except Exception as error:  # third-party code can raise anything
-        raise Misconfigured(f"{name}: {path} cannot be loaded: {type(error).__name__}: {error}") from error
+def require_payment_sync(provider: ProviderDescription, gateway: object, settings: Settings) -> None:
+    """Raise `Misconfigured` if the workers would not read the payments that the provider declares."""
+    if not (provider.checkout_prefixes or provider.listing):
+        return
+    if not hasattr(gateway, "read_payment"):
+        raise Misconfigured(
+            f"{provider.name} declares checkout tokens or a listing, so its adapter needs `read_payment`"
+        )
+    if not (settings.sync_payments or provider.payments.reports_state):
+        raise Misconfigured(SYNC_REQUIRED)
+
+
+def _checkout_payments(gateway: object, context: AdapterContext) -> CheckoutPayments | None:
+    bindings = context.bindings
+    if isinstance(gateway, http.HttpPaymentGateway):
+        return CheckoutPayments(prefixes=gateway.checkout_prefixes, read_token=gateway.read_token, bindings=bindings)
+    provider = providers.load("payment", context.settings)
+    if provider is None or not hasattr(gateway, "read_payment"):
+        return None
+    prefixes = provider.checkout_prefixes
+    return CheckoutPayments(prefixes=lambda: prefixes, read_token=gateway.read_payment, bindings=bindings)

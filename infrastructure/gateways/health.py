@@ -5,18 +5,22 @@ service is in test mode.
 """
 
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, closing
-
-from pydantic import ValidationError
+from contextlib import ExitStack, closing, contextmanager
 
 from orderwright.application.ports.health_queries import ServiceHealth
+from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
 from orderwright.infrastructure.gateways import providers
-from orderwright.infrastructure.gateways.adapter_selection import auth_headers, custom_adapter
+from orderwright.infrastructure.gateways.adapter_selection import SYNC_REQUIRED, auth_headers, require_payment_sync
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.provider import AdapterContext
+from orderwright.infrastructure.gateways.http_endpoints import NOT_OFFERED
+from orderwright.infrastructure.gateways.provider import AdapterContext, ProviderDescription
 from orderwright.infrastructure.gateways.responses import Health
+
+
+class NoHealthCheck(Transient):
+    """The service responds, but does not implement `GET /healthz`."""
 
 
 def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> Health:
@@ -30,11 +34,9 @@ def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: flo
             else "the service requires a token: set `service_token`"
         )
     if response.status != 200:
-        raise Transient(f"the health check returned status {response.status}")
-    try:
-        return Health.model_validate_json(response.body)
-    except ValidationError:
-        return Health()  # reachable, but the mode is unknown
+        error = NoHealthCheck if response.status in NOT_OFFERED else Transient
+        raise error(f"the health check returned status {response.status}")
+    return Health.parse(response.body)
 
 
 def health_error(url: str, *, headers: Mapping[str, str] | None = None) -> str | None:
@@ -53,7 +55,7 @@ def served_by_gateway(settings: Settings) -> list[str]:
 
 def check_services(settings: Settings) -> Iterator[ServiceHealth]:
     """Check that each individually configured service is reachable and accepts the credentials. Read-only."""
-    for name in ("payment", "carrier", "mail", "risk", "warehouse"):
+    for name in providers.SERVICES:
         choice = str(getattr(settings, f"{name}_service"))
         if choice:
             yield _check(name, choice, settings)
@@ -63,31 +65,66 @@ def check_services(settings: Settings) -> Iterator[ServiceHealth]:
             yield own._replace(name=f"warehouse:{warehouse.id}")
 
 
-def mode(name: str, settings: Settings) -> str:
+def mode(name: Service, settings: Settings) -> str:
     """Return the service's mode: "test", "live" or "" if unreported. Raises if the service is unusable."""
-    if provider := providers.selected(name, settings):
-        with ExitStack() as exit_stack:
-            return provider.mode(AdapterContext(settings, exit_stack))
-    choice = str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
-    if "://" in choice:
-        return health(choice, headers=auth_headers(settings)).mode or ""
-    if ":" in choice:
-        get_mode = getattr(custom_adapter(f"{name}_service", choice), "mode", None)
-        return str(get_mode()) if get_mode else ""
-    return ""
+    if provider := providers.load(name, settings):
+        with _temporary_adapter(provider, settings) as adapter:
+            return mode_of(adapter)
+    return _health_of(name, settings).mode or ""
 
 
-def _check(name: str, choice: str, settings: Settings) -> ServiceHealth:
+def mode_of(adapter: object) -> str:
+    """Return the mode that an adapter reports, or "" if it reports none."""
     try:
-        service_mode = mode(name, settings)
-        provider = providers.selected(name, settings)
-        with ExitStack() as exit_stack:
-            if provider and (problem := provider.check(AdapterContext(settings, exit_stack))):
-                return ServiceHealth(name, choice, error=problem)
-            warning = provider.warning(AdapterContext(settings, exit_stack)) if provider else ""
+        return str(adapter.mode()) if hasattr(adapter, "mode") else ""
+    except OrderwrightError:
+        raise
+    except Exception as error:  # third-party code can raise anything
+        raise Transient(f"the adapter's `mode` raised {type(error).__name__}") from error
+
+
+def lacks_payment_sync(settings: Settings) -> bool:
+    """Return whether an HTTP payment service responds and declares checkout tokens, although `sync_payments` is off."""
+    try:
+        return not settings.sync_payments and bool(_health_of("payment", settings).checkout_prefixes)
+    except (Transient, Misconfigured):
+        return False
+
+
+def _health_of(name: str, settings: Settings) -> Health:
+    choice = str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
+    return health(choice, headers=auth_headers(settings)) if "://" in choice else Health()
+
+
+@contextmanager
+def _temporary_adapter(provider: ProviderDescription, settings: Settings) -> Iterator[object]:
+    with ExitStack() as exit_stack:
+        context = AdapterContext(settings, exit_stack)
+        yield provider.build(context) if provider.may_share_adapter else provider.open(context)
+
+
+def _check(name: Service, choice: str, settings: Settings) -> ServiceHealth:
+    try:
+        if provider := providers.load(name, settings):
+            return _check_provider(provider, choice, settings)
+        reported = _health_of(name, settings)
     except OrderwrightError as error:
         return ServiceHealth(name, choice, error=str(error))
+    if name == "payment" and reported.checkout_prefixes and not settings.sync_payments:
+        return ServiceHealth(name, choice, error=SYNC_REQUIRED)
+    return ServiceHealth(name, choice, remark=f"{reported.mode} mode" if reported.mode else "")
+
+
+def _check_provider(provider: ProviderDescription, choice: str, settings: Settings) -> ServiceHealth:
+    with _temporary_adapter(provider, settings) as adapter:
+        service_mode = mode_of(adapter)
+        require_payment_sync(provider, adapter, settings)
+        if problem := provider.check(adapter, settings):
+            return ServiceHealth(provider.service, choice, error=problem)
+        warning = provider.warning(adapter)
     remark = f"{service_mode} mode" if service_mode else ""
-    if provider and provider.is_simulated(settings):
+    if provider.is_simulated(settings):
         remark += ", simulated on this host"
-    return ServiceHealth(name, choice, remark=remark, warning=warning)
+    can_read = provider.service == "payment" and hasattr(adapter, "read_payment")
+    is_unread = can_read and provider.checkout_prefixes is None and not settings.sync_payments
+    return ServiceHealth(provider.service, choice, remark=remark, warning=warning, has_unread_payments=is_unread)

@@ -7,11 +7,15 @@ idempotency keys unchanged. An adapter never retries a failed request, because t
 from collections.abc import Callable
 from datetime import UTC, datetime
 
+from msgspec.structs import replace
+
 from orderwright.domain import id_encoding, outside
+from orderwright.domain.errors import Poison, Unavailable
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import http_endpoints, requests
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
+from orderwright.infrastructure.gateways.responses import CHECKOUT_STATE, Health
 
 
 class _HttpAdapter:
@@ -32,6 +36,38 @@ class HttpRiskAssessor(_HttpAdapter):
 
 
 class HttpPaymentGateway(_HttpAdapter):
+    _health: Health | None = None
+
+    def checkout_prefixes(self) -> tuple[str, ...] | None:
+        """Return the prefixes that the service declares in its health check, or None. The first answer is kept."""
+        if self._health is None:
+            response = self._pool.get("/healthz")
+            if response.status != 200 and response.status not in http_endpoints.NOT_OFFERED:
+                raise Unavailable(f"the health check returned status {response.status}")
+            self._health = Health.parse(response.body)
+        prefixes = self._health.checkout_prefixes
+        return None if prefixes is None else tuple(prefixes)
+
+    def read_token(self, order_id: str, token: str) -> outside.PaymentState | None:
+        """Read the payment that a token names. Only a service that declares checkout tokens verifies its order."""
+        is_declared = self.checkout_prefixes() is not None
+        query = {"order_id": id_encoding.decode_id(order_id)} if is_declared else None
+        response = http_endpoints.PAYMENT_STATE.get(self._pool, token, query)
+        if response.status == 404 or (response.status in {400, 422} and not is_declared):
+            return None
+        if is_declared:
+            checkout = parse(response, CHECKOUT_STATE)
+            return replace(checkout.to_domain(checkout.reference), awaiting_customer=checkout.awaiting_customer)
+        state = parse(response, http_endpoints.PAYMENT_STATE.response_type).to_domain(token)
+        refunded = sum(refund.amount.amount for refund in state.refunds if refund.status != "failed")
+        if state.capturable or state.captured.amount > refunded:
+            raise Poison(
+                "the token of this cancelled order names a payment that holds money. Unless it pays for another order, "
+                "refund or void it at the provider, then retry this step. Workers do this themselves if the service "
+                "declares `checkout_prefixes`"
+            )
+        return None
+
     def authorize(
         self, request: outside.AuthorizePayment
     ) -> outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending:

@@ -104,6 +104,13 @@ PAYMENT_STATE = Query(
     "Get the current state of a payment; called only if `sync_payments` is set",
     "/payments/authorizations/{reference}",
     responses.PAYMENT_STATE,
+    query_parameters=(
+        (
+            "order_id",
+            "Sent with a declared checkout token. Return 404 if the payment is unknown or another order's. "
+            "Otherwise add the `reference` that an authorization returns, and `awaiting_customer` if it is unpaid",
+        ),
+    ),
 )
 MOVEMENTS = Query(
     "List ledger entries for `orderwright reconcile`; the first cursor is `start`",

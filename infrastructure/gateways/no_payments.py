@@ -11,7 +11,7 @@ from typing import NoReturn
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.values import Money, format_money
-from orderwright.infrastructure.gateways.provider import PaymentFeatures
+from orderwright.infrastructure.gateways.provider import PaymentFeatures, ProviderDescription
 
 
 class NoPaymentGateway:
@@ -40,4 +40,11 @@ def _reject_charge(amount: Money, _token: str) -> NoReturn:
     )
 
 
-NO_PAYMENTS = PaymentFeatures(has_gateway=False, validate=_reject_charge)
+NO_PAYMENTS = ProviderDescription(
+    name="none",
+    service="payment",
+    build=lambda _context: NoPaymentGateway(),
+    checkout_prefixes=(),
+    validate=_reject_charge,
+    payments=PaymentFeatures(has_gateway=False),
+)

@@ -4,6 +4,7 @@ The `result` field of a response determines which model parses it. The models re
 unknown fields. An invalid response does not prove that the request failed: the service may have executed it.
 """
 
+import json
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Literal, TypeVar
 
@@ -180,6 +181,13 @@ class PaymentState(ResponseModel):
                 for d in self.disputes
             ),
         )
+
+
+class CheckoutState(PaymentState):
+    """The state of the payment that a checkout token names. Without its `reference`, it could be counted twice."""
+
+    reference: Text
+    awaiting_customer: bool = False
 
 
 def _none_if_invalid(value: object, validate: ValidatorFunctionWrapHandler) -> object:
@@ -380,6 +388,20 @@ class Health(ResponseModel):
 
     mode: Literal["test", "live"] | None = None
     simulated: bool = False
+    checkout_prefixes: list[str] | None = Field(
+        default=None, description="The prefixes of the payment tokens that name one payment made at the checkout"
+    )
+
+    @classmethod
+    def parse(cls, body: bytes) -> "Health":
+        """Parse a successful response. A body in another format declares nothing, and neither does an invalid field."""
+        try:
+            return cls.model_validate_json(body)
+        except ValidationError as error:
+            invalid = {detail["loc"][:1] for detail in error.errors()}
+        if () in invalid:
+            return cls()
+        return cls.model_validate({name: value for name, value in json.loads(body).items() if (name,) not in invalid})
 
 
 def _one_of(models: "TypeForm[M]") -> TypeAdapter[M]:
@@ -401,6 +423,7 @@ PICK_REQUESTED = _one_of(PickAccepted | PickShort | Refused | PendingParcel)
 STOOD_DOWN = _one_of(PickStoodDown | Refused | PendingParcel)
 PICK = _one_of(PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel)
 PICK_STATUS = _one_of(Picking | Shipped | FoundShort)
+CHECKOUT_STATE = TypeAdapter(CheckoutState)
 PAYMENT_STATE = TypeAdapter(PaymentState)
 MOVED = TypeAdapter(Moved)
 MOVEMENTS = TypeAdapter(Movements)

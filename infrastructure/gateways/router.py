@@ -9,11 +9,13 @@ relies on the email service to detect duplicates by idempotency key.
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from inspect import signature
 from typing import Any, assert_never
 
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, Poison
+from orderwright.infrastructure.gateways.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from orderwright.infrastructure.gateways.lost_calls import find_lost_calls
 
@@ -53,6 +55,8 @@ class GatewayRouter:
     `cooperative_services` lists the services (by their names in the settings) that do all I/O through a
     `ConnectionPool`, so one thread can run their calls concurrently. `max_concurrency` lists the services whose
     concurrency limit adapts automatically, with the highest limit that one worker may use.
+
+    `checkouts` is set if encrypted tokens can name checkout payments. `guard` raises if a request must not be sent.
     """
 
     risk: outside.RiskAssessor
@@ -65,6 +69,8 @@ class GatewayRouter:
     cooperative_services: frozenset[str] = frozenset()
     label_defaults: Callable[[outside.BuyLabel], outside.BuyLabel] | None = None
     max_concurrency: Mapping[str, int] = field(default_factory=dict)
+    checkouts: CheckoutPayments | None = None
+    guard: Callable[[outside.Request], object] | None = None
 
     def call(
         self,
@@ -80,8 +86,18 @@ class GatewayRouter:
         sent after a failed lookup. `before_acting` may raise to abort the call, because permission to send can expire
         during a slow lookup.
         """
+        if self.guard:
+            self.guard(request)
         if self.label_defaults and isinstance(request, outside.BuyLabel):
             request = self.label_defaults(request)
+        send = partial(self._look_up_or_call, request, before_acting, inquire_first=inquire_first, act=act)
+        if self.checkouts and isinstance(request, outside.AuthorizePayment):
+            return self.checkouts.authorize(request, send)
+        return send()
+
+    def _look_up_or_call(
+        self, request: outside.Request, before_acting: Callable[[], object], *, inquire_first: bool, act: bool
+    ) -> outside.Answer:
         result = self.inquire(request) if inquire_first or not act else None
         if result is not None:
             return result
@@ -157,10 +173,11 @@ class GatewayRouter:
     def read_payments(self, request: outside.ReadPayments) -> outside.PaymentStates:
         if (read := getattr(self.payments, "read_payment", None)) is None:
             raise Poison("the payment adapter has no read_payment method: add one, or turn off sync_payments")
-        states = {reference: read(request.order_id, reference) for reference in request.references}
-        return outside.PaymentStates(
-            states={reference: state for reference, state in states.items() if state is not None}
-        )
+        found = {reference: read(request.order_id, reference) for reference in request.references}
+        states = {reference: state for reference, state in found.items() if state is not None}
+        if self.checkouts:
+            states = self.checkouts.with_tokens(request, states)
+        return outside.PaymentStates(states=states)
 
     def _assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         if not isinstance(request, outside.AssessAndPlan):

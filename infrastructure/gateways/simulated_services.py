@@ -1,61 +1,134 @@
-"""Find the external services that are simulated.
+"""Find the external services that are simulated, and those that are live.
 
-Invented payments and parcels must never reach real providers or shops, so a process looks for simulated services
-once, when it starts. A simulator that is down at that time cannot be recognized, so workers also mark their requests
-with a header that makes the simulator refuse them (see `adapter_selection.py`).
+Invented payments and parcels must never reach real providers or shops, so a process classifies the services when it
+starts. A service that is down at that time cannot be classified. `SimulationGuard` does that before the first call to
+it, and workers mark their requests with a header that makes a simulator refuse them (see `adapter_selection.py`).
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Literal
 
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.health_queries import SimulatedServices
+from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
-from orderwright.domain.errors import Misconfigured, Transient
+from orderwright.domain import outside
+from orderwright.domain.errors import Misconfigured, OrderwrightError, Unavailable
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import auth_headers
-from orderwright.infrastructure.gateways.health import (
-    health,
-)
+from orderwright.infrastructure.gateways.health import NoHealthCheck, health, mode
 
-_Kind = Literal["simulated", "real", "unknown"]
+_Kind = Literal["simulated", "live", "real", "unknown"]
+"""A "live" service has reported that mode. `providers.live_connections` recognizes the keys of built-in providers."""
 _IN_PROCESS_FAKES = f"{__package__}.inprocess"
 
 
 def find_simulated_services(settings: Settings) -> SimulatedServices:
-    """Classify the services. This calls `GET /healthz` of each service URL, but never a built-in provider or a shop."""
+    """Classify the services. This asks each custom service for its mode, but never a built-in provider or a shop."""
     kinds = list(_classify(settings))
-    simulated = tuple(dict.fromkeys(service for service, kind in kinds if kind == "simulated"))
+
+    def of_kind(wanted: _Kind) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(service for service, kind in kinds if kind == wanted))
+
+    reported = [f"the live {name} service" for name in of_kind("live") if name in providers.MOVES_MONEY_OR_GOODS]
+    live = (*providers.live_connections(settings), *reported)
     return SimulatedServices(
-        simulated=simulated,
-        unknown=tuple(dict.fromkeys(service for service, kind in kinds if kind == "unknown")),
-        forbidden=tuple(service for service in simulated if providers.forbids_simulator(service, settings)),
-        live_connections=tuple(providers.live_connections(settings)),
+        simulated=of_kind("simulated"),
+        unknown=of_kind("unknown"),
+        forbidden=tuple(name for name in of_kind("simulated") if live and providers.must_be_real(name, settings)),
+        live_connections=live,
     )
 
 
+def can_mix_live_and_simulated(settings: Settings) -> bool:
+    """Return whether the services need to be classified. One service for everything is either live or simulated."""
+    services = [
+        (name, own) for name, own in providers.configured_services(settings) if name in providers.MOVES_MONEY_OR_GOODS
+    ]
+    if not any(providers.must_be_real(name, settings) and _may_be_simulated(name, own) for name, own in services):
+        return False
+    choices = {_choice(name, own) for name, own in services} - {"manual", "none"}
+    return len(choices) > 1 or any(providers.live_connections(settings))
+
+
+class SimulationGuard:
+    """Classifies the `unknown` services when they are called. `refuse` raises `Misconfigured` for a harmful result."""
+
+    def __init__(
+        self, settings: Settings, unknown: Collection[str], refuse: Callable[[SimulatedServices], object]
+    ) -> None:
+        self._settings = settings
+        self._unknown = set(unknown)
+        self._refuse = refuse
+
+    def __call__(self, request: outside.Request) -> None:
+        """Raise `Unavailable` if the request would combine a live service with a simulated one."""
+        if self._unknown and (service := _service_of(request)) in self._unknown:
+            run_blocking(lambda: self._check(service))
+
+    def _check(self, service: str) -> None:
+        found = find_simulated_services(self._settings)
+        try:
+            self._refuse(found)
+        except Misconfigured as error:
+            raise Unavailable(str(error)) from None
+        others = {name for name in (*found.simulated, *found.unknown) if name != service}
+        if service in found.unknown and any(providers.must_be_real(name, self._settings) for name in others):
+            raise Unavailable(
+                f"the {service} service fails its health check, so its mode is unknown; run `orderwright doctor`"
+            )
+        self._unknown &= set(found.unknown) - {service}
+
+
+def _service_of(request: outside.Request) -> str:
+    if isinstance(request, outside.PaymentRequest):
+        return "payment"
+    if isinstance(request, outside.ParcelRequest):
+        return "carrier"
+    return "warehouse" if isinstance(request, outside.PickRequest) else ""
+
+
+def _choice(name: str, settings: Settings) -> str:
+    return str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
+
+
+def _may_be_simulated(name: str, settings: Settings) -> bool:
+    if provider := providers.selected(name, settings):
+        return provider.is_simulated(settings)
+    choice = _choice(name, settings)
+    return not choice or "://" in choice or choice.startswith(_IN_PROCESS_FAKES)
+
+
 def _classify(settings: Settings) -> Iterator[tuple[str, _Kind]]:
-    services = [(name, settings) for name in ("payment", "carrier", "mail", "risk")]
-    warehouses = [settings.of_warehouse(warehouse.id) for warehouse in settings.warehouses]
-    services += [("warehouse", own) for own in warehouses if own.warehouse_service]
-    by_url: dict[str, _Kind] = {}
-    for name, own in services:
-        choice = str(getattr(own, f"{name}_service")) or own.gateway_url
-        if provider := providers.selected(name, own):
-            yield name, "simulated" if provider.is_simulated(own) else "real"
-        elif not choice:
-            # Without a URL, only `dev` can run workers, and it starts a simulator for them.
-            yield name, "simulated" if os.path.exists(own.data_dir / DEV_LOCK_FILE) else "unknown"  # noqa: PTH110 - it never raises
-        elif "://" in choice:
-            if choice not in by_url:
-                by_url[choice] = _kind_at(choice, own)
-            yield name, by_url[choice]
-        else:
-            yield name, "simulated" if choice.startswith(_IN_PROCESS_FAKES) else "real"
+    by_choice: dict[str, _Kind] = {}
+    for name, own in providers.configured_services(settings):
+        choice = _choice(name, own)
+        if choice not in by_choice:
+            by_choice[choice] = _kind(name, choice, own)
+        yield name, by_choice[choice]
 
 
-def _kind_at(url: str, settings: Settings) -> _Kind:
+def _kind(name: Service, choice: str, settings: Settings) -> _Kind:
+    if provider := providers.selected(name, settings):
+        return "simulated" if provider.is_simulated(settings) else "real"
+    if not choice:
+        # Without a URL, only `dev` can run workers, and it starts a simulator for them.
+        return "simulated" if os.path.exists(settings.data_dir / DEV_LOCK_FILE) else "unknown"  # noqa: PTH110 - it never raises
     try:
-        return "simulated" if health(url, headers=auth_headers(settings)).simulated else "real"
-    except (Transient, Misconfigured):
+        return _reported_kind(name, choice, settings)
+    except NoHealthCheck:
+        return "real"
+    except OrderwrightError:
         return "unknown"
+
+
+def _reported_kind(name: Service, choice: str, settings: Settings) -> _Kind:
+    if choice.startswith(_IN_PROCESS_FAKES):
+        return "simulated"
+    if "://" not in choice:
+        return "live" if name in providers.MOVES_MONEY_OR_GOODS and mode(name, settings) == "live" else "real"
+    reported = health(choice, headers=auth_headers(settings))
+    if reported.simulated:
+        return "simulated"
+    return "live" if reported.mode == "live" else "real"

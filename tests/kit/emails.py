@@ -30,7 +30,7 @@ def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]
             "ship_from": {"north": WAREHOUSE},
         }
         loaded = load(defaults | settings, environment={})[0]
-        router = replace(shop.router, mail=SMTP.build(AdapterContext(loaded, stack, product_names=product_names)))
+        router = replace(shop.router, mail=SMTP.open(AdapterContext(loaded, stack, product_names=product_names)))
         links = CustomerLinks.from_settings(loaded)
         shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files, links)
         yield server

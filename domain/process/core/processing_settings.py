@@ -38,6 +38,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `unheard_of`: how long after its shipment a parcel without carrier tracking is assumed to be delivered.
     - `return_window`: how long after its delivery a parcel's goods can be returned.
     - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
+    - `reads_encrypted_tokens`: any other token may name such a payment too, which only a sync can tell.
     - `has_gateway`: false if the shop takes every payment itself.
     - `sync_payments`: the gateway can report a payment's current state.
     - `zone`: the shop's time zone, which determines when a delivery is overdue.
@@ -66,6 +67,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     unheard_of: timedelta = timedelta(days=14)
     return_window: timedelta = timedelta(days=30)
     paid_before: tuple[str, ...] = ()
+    reads_encrypted_tokens: bool = False
     has_gateway: bool = True
     sync_payments: bool = False
     zone: tzinfo = UTC

@@ -37,7 +37,8 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
     # The customer may have paid at the checkout although the edit never used that payment. A sync finds the money.
-    may_be_paid = surcharge is None and edit.token.startswith(context.policy.paid_before)
+    may_be_checkout = context.policy.reads_encrypted_tokens or edit.token.startswith(context.policy.paid_before)
+    may_be_paid = surcharge is None and edit.token and may_be_checkout
     sync_request = sync.request_sync(view, "an edit did not use its payment", context) if may_be_paid else ()
     if action != "apply":
         code = surcharge.code if surcharge and action == "payment_failed" else ""
@@ -165,7 +166,8 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
     if not (edit and surcharge and surcharge.open == "authorize" and surcharge.open_since):
         return pending
     should_stop = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
-    sync_finds_late_payment = policy.sync_payments and edit.token.startswith(policy.paid_before)
+    is_checkout = isinstance(pending, outside.PendingCheckout) or edit.token.startswith(policy.paid_before)
+    sync_finds_late_payment = policy.sync_payments and is_checkout
     if should_stop and sync_finds_late_payment:
         return outside.PaymentDeclined(code=NOT_PAID_IN_TIME, hard=False)
     return pending

@@ -25,7 +25,7 @@ from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.process.payments.expiry import end_if_unusable
 from orderwright.domain.process.payments.refunds import approve_due_refunds
-from orderwright.domain.process.payments.sync import request_sync
+from orderwright.domain.process.payments.sync import request_early_sync, request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
 from orderwright.domain.values import Money, format_money
@@ -78,6 +78,8 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
         )
     if changes and isinstance(response, outside.VerdictAndPlan):
         changes += custom_steps.plan(after(view, changes), response.steps, context)
+    if changes and context.policy.reads_encrypted_tokens:
+        changes += request_early_sync(after(view, changes), context)
     return StepResult(changes=changes)
 
 

@@ -25,7 +25,7 @@ from orderwright.domain.process.core.pending_calls import is_open, unexpected_re
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
-from orderwright.domain.process.payments.timing import ended_unseen, sync_ordinal
+from orderwright.domain.process.payments.timing import ended_unseen, is_abandoned, release_date, sync_ordinal
 from orderwright.domain.streams import payment_stream
 from orderwright.domain.values import Money, format_money
 
@@ -38,7 +38,13 @@ MAX_SYNC_AGE = timedelta(hours=1)
 def begin_sync(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if not context.policy.sync_payments:  # turned off since the request
         return StepResult(changes=compare(view, {}, context.now))
-    return StepResult(request=outside.ReadPayments(order_id=key.order_id, references=_references(view, context)))
+    request = outside.ReadPayments(
+        order_id=key.order_id,
+        references=_references(view, context),
+        tokens=_encrypted_tokens(view, context.policy),
+        is_abandoned=is_abandoned(view),
+    )
+    return StepResult(request=request)
 
 
 def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -63,10 +69,21 @@ def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
     return on_payment(view, payments.RequestSync(reason=reason, at=context.now))
 
 
+def request_early_sync(view: OrderView, context: Context) -> Changes:
+    """Request a sync if an encrypted token may name a checkout payment, and the first authorization must wait."""
+    payment = view.payment
+    if not _encrypted_tokens(view, context.policy) or payment.authorizations or payment.synced_at:
+        return ()
+    must_wait = view.order.holds or release_date(view)
+    return request_sync(view, "the authorization must wait", context) if must_wait else ()
+
+
 def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
     """Return a sync request if the job must not start without the provider's current state, otherwise None."""
-    if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
+    if not _needs_sync(view, key, context) or is_open(view, key):
         return None  # a job that `is_open` has already started its external call
+    if not (_references(view, context) or _encrypted_tokens(view, context.policy)):
+        return None
     if key.step is Step.SHIP:
         # Unlike the other jobs, this one stays scheduled during a sync, so it must say when it continues.
         return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
@@ -164,7 +181,8 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.VOID:  # staff who cancel an order may also have voided, captured or refunded its payment
             return key.part == REFUND_APPROVAL or (bool(order.cancelled) and payment.remainder() > 0)
         case Step.CLOSE:  # each of these can leave an unused checkout payment, which must be returned
-            return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
+            is_unread = is_abandoned(view) and context.policy.reads_encrypted_tokens
+            return bool(is_unread or order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
         case Step.SURCHARGE:  # its first call is the authorization, whose amount depends on the money that is held
             return key.ordinal == 1
         case _:
@@ -185,6 +203,14 @@ def _references(view: OrderView, context: Context) -> tuple[str, ...]:
     tokens = [token for token in view.order.payment_tokens() if token.startswith(context.policy.paid_before)]
     failed = [item.reference for item in view.payment.surcharges.values() if item.status == "failed" and item.reference]
     return tuple(dict.fromkeys([*view.payment.references(), *tokens, *failed, *_edit_tokens(view, context.policy)]))
+
+
+def _encrypted_tokens(view: OrderView, policy: Policy) -> tuple[str, ...]:
+    """Return the tokens of the order and its edits if only the gateway can tell which name a checkout payment."""
+    if not policy.reads_encrypted_tokens:
+        return ()
+    tokens = [*view.order.payment_tokens(), *(edit.request.token for edit in view.order.edits)]
+    return tuple(dict.fromkeys(filter(None, tokens)))
 
 
 def _edit_tokens(view: OrderView, policy: Policy) -> list[str]:

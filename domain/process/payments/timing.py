@@ -44,13 +44,18 @@ def reserves_stock(view: OrderView, policy: Policy) -> bool:
     return not (balance(view).due or view.process.shop.is_unpaid())
 
 
-def ended_unseen(view: OrderView, policy: Policy) -> bool:
-    """Return whether the order was fully cancelled before its checkout payment was looked up."""
+def is_abandoned(view: OrderView) -> bool:
+    """Return whether the order was fully cancelled before any authorization."""
     order = view.order
     has_goods = order.assignments or order.to_plan()  # in parcels, or still to be allocated
-    if view.payment.authorizations or has_goods or order.placed is None:
+    return not (view.payment.authorizations or has_goods or order.placed is None)
+
+
+def ended_unseen(view: OrderView, policy: Policy) -> bool:
+    """Return whether the order was fully cancelled before its checkout payment was looked up."""
+    if not is_abandoned(view):
         return False
-    return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
+    return view.payment.synced_at is None and view.order.payment_tokens()[-1].startswith(policy.paid_before)
 
 
 def to_capture(view: OrderView) -> Iterator[int]:

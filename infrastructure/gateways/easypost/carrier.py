@@ -49,6 +49,12 @@ class EasyPostCarrier:
     label_size: str
     poll_interval: timedelta
 
+    def mode(self) -> str:
+        return self.client.check()
+
+    def close(self) -> None:
+        self.client.close()
+
     @_database_errors()
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
         recorded = self._recorded_shipment(request)

@@ -15,8 +15,7 @@ from orderwright.infrastructure.gateways.provider import (
     AdapterContext,
     CallLimit,
     MissingSetting,
-    Provider,
-    ProviderWebhooks,
+    ProviderDescription,
     WebhookReader,
 )
 
@@ -44,7 +43,6 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
         connections=MAX_CONNECTIONS,
         timeout_s=settings.easypost_timeout_s,
     )
-    context.exit_stack.callback(client.close)
     shipments = context.shipments or MemoryShipments()
     return EasyPostCarrier(
         client=client,
@@ -86,14 +84,17 @@ def _warehouses_without_sender(settings: Settings) -> list[str]:
     ]
 
 
-def _check_sender_addresses(context: AdapterContext) -> str | None:
-    missing = _warehouses_without_sender(context.settings)
+def _check_sender_addresses(_carrier: "EasyPostCarrier", settings: Settings) -> str | None:
+    missing = _warehouses_without_sender(settings)
     return f"ship_from has no address for warehouse {', '.join(missing)}" if missing else None
 
 
-def _webhook_source(secret: str) -> WebhookSource:
+def _webhook_source(settings: Settings) -> WebhookSource | None:
     from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook, verify_signature
 
+    if settings.easypost_webhook_secret is None:
+        return None
+    secret = settings.easypost_webhook_secret.get_secret_value()
     return WebhookSource(
         signature_header="X-Hmac-Signature",
         secrets=lambda: [reload_secret(secret)],  # the user chooses it and may include spaces, so it is not split
@@ -107,16 +108,17 @@ def _webhook_reader(context: AdapterContext) -> WebhookReader:
     return WebhookReader(lambda webhook: order_of_key(shipments.key_of(webhook.about) or ""))
 
 
-EASYPOST = Provider(
+EASYPOST = ProviderDescription(
     name="easypost",
     service="carrier",
     build=_build,
+    webhooks=_webhook_source,
     missing=_missing,
     is_live=_is_live,
-    mode=lambda context: _build(context).client.check(),
     check=_check_sender_addresses,
     keeps_label_keys=True,
     # An operation and its status lookup make up to six requests, unless a carrier refuses. A timeout is safe to retry.
     call_limit=lambda settings: CallLimit(threads=16, timeout_s=6 * settings.easypost_timeout_s),
-    webhooks=ProviderWebhooks(secret_setting="easypost_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
+    webhook_secret_setting="easypost_webhook_secret",  # noqa: S106 - a setting's name
+    webhook_reader=_webhook_reader,
 )

@@ -7,7 +7,7 @@ from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.settings.branding import Asset, read_logo, shop_name
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, MissingSetting, Provider
+from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, MissingSetting, ProviderDescription
 
 if TYPE_CHECKING:
     from orderwright.infrastructure.gateways.mail.notifier import AlertMailer, SmtpNotifier
@@ -23,9 +23,7 @@ def _build(context: AdapterContext) -> "SmtpNotifier":
 
     settings = context.settings
     brand = Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings))
-    smtp = smtp_notifier(settings, brand=brand, product_names=context.product_names)
-    context.exit_stack.callback(smtp.close)
-    return smtp
+    return smtp_notifier(settings, brand=brand, product_names=context.product_names)
 
 
 def _logo(settings: Settings) -> Asset | None:
@@ -58,13 +56,13 @@ def _alert_mailer(context: AdapterContext) -> "AlertMailer":
     return mailer
 
 
-SMTP = Provider(
+SMTP = ProviderDescription(
     name="smtp",
     service="mail",
     is_url_scheme=True,
     build=_build,
     missing=_missing,
-    check=lambda context: _build(context).check(),
+    check=lambda notifier, _settings: notifier.check(),
     # Mail servers reply slowly and allow few connections.
     call_limit=lambda settings: CallLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s),
     alert_mailer=_alert_mailer,

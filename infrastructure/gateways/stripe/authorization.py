@@ -20,13 +20,13 @@ from msgspec.structs import replace
 
 from orderwright.domain import id_encoding, outside
 from orderwright.domain.errors import Incident, OrderwrightError, Poison
-from orderwright.domain.outside import AuthorizePayment, PaymentDeclined, Pending
+from orderwright.domain.outside import ANOTHER_ORDER, AuthorizePayment, PaymentDeclined, Pending
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
 from orderwright.infrastructure.gateways.stripe import intent_status
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path, require_success
-from orderwright.infrastructure.gateways.stripe.metadata import ANOTHER_ORDER, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_state import intent_of, warnings_of
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token

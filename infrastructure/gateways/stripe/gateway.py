@@ -91,7 +91,7 @@ class StripeGateway:
         """Return the encoded ID of the order that an event refers to, or "" if there is none."""
         return webhook_events.find_order(self._client, webhook)
 
-    def check(self) -> Literal["live", "test"]:
+    def mode(self) -> Literal["live", "test"]:
         """Return the secret key's mode. Raise `Misconfigured` if it is rejected, `Transient` if Stripe is down."""
         try:
             self._client.find("payment_intents", Page[IntentSummary], {"limit": 1})

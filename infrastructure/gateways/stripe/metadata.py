@@ -18,7 +18,7 @@ from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.payment_bindings import InstallationRecord, PaymentBindings
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.domain.outside import CapturePayment, RefundPayment, Refused, VoidPayment
+from orderwright.domain.outside import ANOTHER_ORDER, CapturePayment, RefundPayment, Refused, VoidPayment
 from orderwright.domain.streams import order_of_key
 
 MAX_KEY_LENGTH = 255
@@ -34,7 +34,6 @@ CAPTURE = "orderwright_capture"
 EXPECTED = "orderwright_expected_by"
 """The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""
 
-ANOTHER_ORDER = "payment_of_another_order"
 _CHECK_KEY = re.compile(r"check-[0-9a-f]{32}[:+]")  # see `CheckRunner.new_order_id`
 
 

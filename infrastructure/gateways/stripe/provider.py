@@ -18,8 +18,7 @@ from orderwright.infrastructure.gateways.provider import (
     AdapterContext,
     MissingSetting,
     PaymentFeatures,
-    Provider,
-    ProviderWebhooks,
+    ProviderDescription,
     WebhookReader,
 )
 
@@ -34,7 +33,7 @@ def _build(context: AdapterContext) -> "StripeGateway":
     settings = context.settings
     if settings.stripe_secret_key is None:
         raise Misconfigured("`payment_service` is set to `stripe`, but the `stripe_secret_key` setting is missing")
-    gateway = stripe_gateway(
+    return stripe_gateway(
         settings.stripe_secret_key.get_secret_value(),
         base_url=settings.stripe_url,
         bindings=context.bindings,
@@ -42,8 +41,6 @@ def _build(context: AdapterContext) -> "StripeGateway":
         deadline_s=settings.call_deadline_s,
         multicapture=settings.stripe_multicapture,
     )
-    context.exit_stack.callback(gateway.close)
-    return gateway
 
 
 def _missing(settings: Settings) -> Iterator[MissingSetting]:
@@ -74,9 +71,13 @@ def _read_export(file: Path) -> "Iterator[ExportedPayment] | None":
     return read_payments(file) if is_csv(file) else None
 
 
-def _webhook_source(secret: str) -> WebhookSource:
+def _webhook_source(settings: Settings) -> WebhookSource | None:
     from orderwright.application.webhook_signatures import verify_signature
     from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
+
+    if settings.stripe_webhook_secret is None:
+        return None
+    secret = settings.stripe_webhook_secret.get_secret_value()
 
     def secrets() -> list[str]:
         return reload_secret(secret).split()
@@ -94,33 +95,34 @@ def _webhook_source(secret: str) -> WebhookSource:
 def _webhook_reader(context: AdapterContext) -> WebhookReader:
     if not STRIPE.is_selected(context.settings):
         return WebhookReader(lambda webhook: webhook.order_id)
-    gateway = _build(context)
+    gateway = STRIPE.open(context)
     return WebhookReader(gateway.find_order, gateway.list_events)
 
 
-STRIPE: Provider = Provider(
+STRIPE: ProviderDescription = ProviderDescription(
     name="stripe",
     service="payment",
     build=_build,
+    checkout_prefixes=("pi_", "cs_"),
+    validate=_validate,
+    webhooks=_webhook_source,
+    listing=lambda gateway: gateway.listing,
     missing=_missing,
     is_live=_is_live,
     is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
-    mode=lambda context: _build(context).check(),
-    check=lambda context: _build(context).check_permissions(),
-    warning=lambda context: _build(context).permission_warning(),
+    check=lambda gateway, _settings: gateway.check_permissions(),
+    warning=lambda gateway: gateway.permission_warning(),
     max_concurrency=16,  # the shop's checkout shares the account's rate limit, so workers must stay below it
     payments=PaymentFeatures(
         max_calls=10,  # five for an operation and five for its status lookup
         key_window_s=86_400.0,  # /api/idempotent_requests
-        prepaid_token_prefixes=("pi_", "cs_"),
         reports_state=True,
         lists_events=True,
         amount_steps=_amount_steps,
-        validate=_validate,
-        listing=lambda context: _build(context).listing,
         has_credentials=lambda settings: bool(settings.stripe_secret_key),
         read_export=_read_export,
-        sandbox=lambda context: _build(context).sandbox,
+        sandbox=lambda gateway: gateway.sandbox,
     ),
-    webhooks=ProviderWebhooks(secret_setting="stripe_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
+    webhook_secret_setting="stripe_webhook_secret",  # noqa: S106 - a setting's name
+    webhook_reader=_webhook_reader,
 )

@@ -1,10 +1,9 @@
 """Money that the shop holds can be refunded at any time, and nothing is refunded twice."""
 
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import permutations
 
 import pytest
-from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.payments.commands import SyncPayment
@@ -15,8 +14,8 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import OrderLine
 from tests.kit.orders import eur
+from tests.kit.shop.checkouts import examplepay_shop, stripe_shop
 from tests.kit.shop.pipeline import step_once
-from tests.kit.shop.shop import STAFF_SHIP, Shop
 
 PRICES = {"cup": 6000, "pot": 3000, "lid": 2000}
 SHIPPING = 490
@@ -24,11 +23,9 @@ TOTAL = 11_490
 CANCEL_POT = c.CancelOrder("o1", lines={2: 1})
 
 
-@pytest.fixture
-def shop():
-    with closing(
-        Shop.with_backups(replace(STAFF_SHIP, paid_before=("pi_",), sync_payments=True), drop_offs=True)
-    ) as shop:
+@pytest.fixture(params=[stripe_shop, examplepay_shop])
+def shop(request):
+    with request.param() as shop:
         shop.fill(cup=5)
         yield shop
 
@@ -39,30 +36,26 @@ def submit(shop, kind="prepaid", *, gift_card=0, digital=""):
         OrderLine(number=number, sku=sku, quantity=1, amount=amount, digital=sku == digital)
         for number, (sku, amount) in enumerate(PRICES.items(), 1)
     )
-    token = shop.token(kind, TOTAL - gift_card) if gift_card < TOTAL else ""
+    token = shop.provider.token(kind, TOTAL - gift_card) if gift_card < TOTAL else ""
     settled = (SettledElsewhere(by="Gift card", amount=gift_card),) if gift_card else ()
     shop.submit(lines=lines, shipping=eur(SHIPPING), total=eur(TOTAL), payment_token=token, settled=settled)
     return token
 
 
 def refunds(shop):
-    return sorted(refund["amount"] for refund in shop.stripe.all("refund") if refund["status"] != "failed")
+    return sorted(amount for _, amount in shop.provider.refunds())
 
 
 def finish(shop):
-    """Ship the rest, and return what the shop keeps at Stripe."""
+    """Ship the rest, and return what the shop keeps at the provider."""
     shop.ship()
     shop.fill(pot=5, lid=5)
     shop.ship()
     money = balance(shop.view("o1"))
-    received = sum(shop.at_stripe()[0])
+    received = shop.provider.received()
     assert shop.view("o1").order.closed
     assert (money.received, money.refunded, money.due) == (received, sum(refunds(shop)), 0)
     return received - sum(refunds(shop))
-
-
-def refund_at_stripe(shop, payment, amount):
-    return shop.stripe.post("refunds", {"payment_intent": payment, "amount": amount})["id"]
 
 
 def recommended(shop):
@@ -138,20 +131,20 @@ def test_the_difference_is_refunded_once_staff_confirm_that_they_paid_a_part(sho
     assert shop.take_back("o1", {1: 1}).refunded == eur(6000)
 
 
-def test_an_unreported_refund_at_stripe_counts_toward_each_cancellation(shop):
+def test_an_unreported_refund_at_the_provider_counts_toward_each_cancellation(shop):
     payment = submit(shop)
-    refund_at_stripe(shop, payment, 3000)
+    shop.provider.refund(payment, 3000)
     shop.do(CANCEL_POT)
-    refund_at_stripe(shop, payment, 2000)
+    shop.provider.refund(payment, 2000)
     shop.do(c.CancelOrder("o1", lines={3: 1}))
     assert refunds(shop) == [2000, 3000]
 
 
-def test_a_worker_repeats_a_failed_refund_at_stripe_for_cancelled_goods_and_staff_do_not(shop):
-    refund = refund_at_stripe(shop, submit(shop), 3000)
+def test_a_worker_repeats_a_failed_refund_at_the_provider_for_cancelled_goods_and_staff_do_not(shop):
+    refund = shop.provider.refund(submit(shop), 3000)
     shop.do(CANCEL_POT)
     shop.release()
-    shop.stripe.set_status(refund, "failed")
+    shop.provider.fail(refund)
     shop.do(SyncPayment("o1"))
     assert refunds(shop) == [3000]
     assert shop.items() == []
@@ -229,8 +222,8 @@ def test_a_refund_of_the_whole_payment_holds_the_unshipped_goods(shop):
 
 
 @pytest.mark.parametrize(("amount", "action"), [(500, "release_hold"), (2000, "cancel_order")])
-def test_only_a_refund_at_stripe_that_can_be_for_goods_recommends_a_cancellation(shop, amount, action):
-    refund_at_stripe(shop, submit(shop), amount)
+def test_only_a_refund_at_the_provider_that_can_be_for_goods_recommends_a_cancellation(shop, amount, action):
+    shop.provider.refund(submit(shop), amount)
     shop.do(SyncPayment("o1"))
     assert recommended(shop) == [action]
 
@@ -238,7 +231,7 @@ def test_only_a_refund_at_stripe_that_can_be_for_goods_recommends_a_cancellation
 def test_the_rest_is_cancelled_after_staff_refund_the_shipped_goods_for_a_fraud_warning(shop):
     payment = submit(shop)
     shop.ship()
-    shop.stripe.flag(payment, "fraud_warning")
+    shop.provider.warn_of_fraud(payment)
     shop.do(SyncPayment("o1"))
     shop.do(c.RefundOrder("o1"))
     assert refunds(shop) == [6490]
@@ -250,14 +243,20 @@ def test_the_rest_is_cancelled_after_staff_refund_the_shipped_goods_for_a_fraud_
 def test_an_edit_cannot_use_money_that_was_refunded(shop):
     submit(shop)
     shop.do(CANCEL_POT)
-    edit = c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=shop.token("prepaid", 700))
+    edit = c.EditOrder(
+        "o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=shop.provider.token("prepaid", 700)
+    )
     assert shop.do(edit).effect.surcharge == eur(700)
     assert finish(shop) == TOTAL - 3000 + 700
 
 
 def test_the_authorization_pays_for_goods_that_are_added_after_the_credit_was_refunded(shop):
     submit(shop, "checkout")
-    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=9000)], payment=shop.token("prepaid", 9000)))
+    shop.do(
+        c.EditOrder(
+            "o1", add=[c.NewLine(sku="pot", quantity=1, amount=9000)], payment=shop.provider.token("prepaid", 9000)
+        )
+    )
     shop.do(c.CancelOrder("o1", lines={2: 1, 3: 1, 4: 1}))
     assert refunds(shop) == [9000 - 6490]
     shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=5000)]))
@@ -266,26 +265,43 @@ def test_the_authorization_pays_for_goods_that_are_added_after_the_credit_was_re
 
 def test_a_cancelled_order_is_refunded_while_an_edit_waits_for_its_payment(shop):
     submit(shop)
-    unpaid = shop.stripe.post("payment_intents", {"amount": 700, "currency": "eur"})["id"]
+    unpaid = shop.provider.token("unpaid", 700)
     shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=unpaid))
     shop.do(c.CancelOrder("o1"))
     assert shop.view("o1").order.editing
     assert refunds(shop) == [TOTAL]
 
 
+def test_an_edit_stops_waiting_for_an_unpaid_checkout(shop):
+    submit(shop)
+    unpaid = shop.provider.token("unpaid", 700)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=unpaid))
+    shop.advance(days=4)
+    assert not shop.view("o1").order.editing
+    assert finish(shop) == TOTAL
+
+
+def test_an_edit_cannot_use_the_payment_of_its_order_again(shop):
+    payment = submit(shop)
+    with suppress(CommandRefused):  # only a worker can recognize an encrypted token
+        shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=payment))
+    assert finish(shop) == TOTAL
+    assert balance(shop.view("o1")).goods == TOTAL
+
+
 def test_a_refund_avoids_the_payment_that_was_lost_in_a_dispute(shop):
     first = submit(shop)
-    second = shop.token("prepaid", 2000)
+    second = shop.provider.token("prepaid", 2000)
     shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=2000)], payment=second))
-    shop.stripe.set_status(shop.stripe.dispute(second), "lost")
+    shop.provider.lose_dispute(second)
     shop.do(c.CancelOrder("o1"))
-    assert [(refund["payment_intent"], refund["amount"]) for refund in shop.stripe.all("refund")] == [(first, TOTAL)]
+    assert shop.provider.refunds() == [(first, TOTAL)]
     assert shop.items() == []
 
 
 def test_the_refund_of_a_return_does_not_hide_an_overpayment(shop):
     shop.fill(pot=1)
-    shop.submit(payment_token=shop.token("prepaid", 4499 + 600))
+    shop.submit(payment_token=shop.provider.token("prepaid", 4499 + 600))
     shop.release()
     shop.ship()
     shop.take_back("o1", {2: 1})
@@ -352,23 +368,23 @@ def test_several_refunds_that_return_the_whole_payment_hold_the_unshipped_goods(
     assert recommended(shop) == ["cancel_order"]
 
 
-def test_a_refund_is_not_sent_again_after_staff_have_paid_it_at_stripe(shop):
+def test_a_refund_is_not_sent_again_after_staff_have_paid_it_at_the_provider(shop):
     payment = submit(shop)
-    shop.world.faults[RefundPayment] = [Transient("Stripe is unavailable")]
+    shop.world.faults[RefundPayment] = [Transient("the provider is unavailable")]
     send = shop.world.faults[RefundPayment]
     shop.handler.execute(CANCEL_POT, actor="staff")
     while send:
         shop.wake(shop.workers[0], "o1")
         step_once(shop.workers[0])
-    refund_at_stripe(shop, payment, 3000)
+    shop.provider.refund(payment, 3000)
     shop.do(SyncPayment("o1"))
     shop.advance(hours=1)
     assert refunds(shop) == [3000]
     assert "refund-1" in shop.items()
 
 
-def test_staff_are_asked_about_a_coupon_at_stripe_that_reduces_the_refund_for_cancelled_goods(shop):
-    refund_at_stripe(shop, submit(shop), 500)
+def test_staff_are_asked_about_a_coupon_at_the_provider_that_reduces_the_refund_for_cancelled_goods(shop):
+    shop.provider.refund(submit(shop), 500)
     shop.do(CANCEL_POT)
     shop.release()
     assert refunds(shop) == [500, 2500]
@@ -392,7 +408,7 @@ def test_goods_that_ship_after_a_restore_has_lost_their_cancellation_are_a_short
 
 
 def test_the_advice_deducts_the_refund_of_a_lost_parcel_whose_shipment_was_reported_late(shop):
-    refund_at_stripe(shop, submit(shop), 6000)
+    shop.provider.refund(submit(shop), 6000)
     shop.do(SyncPayment("o1"))
     shop.release()
     shop.ship(outcome="lost")

@@ -173,7 +173,7 @@ def test_payment_tokens_and_paid_by_are_used_as_given_and_are_erased(pipeline, t
 
 
 def test_every_token_of_a_checkout_payment_stays_readable_for_the_business_rules():
-    prefixes = {prefix for provider in PROVIDERS for prefix in provider.payments.prepaid_token_prefixes}
+    prefixes = {prefix for provider in PROVIDERS for prefix in provider.checkout_prefixes or ()}
     assert prefixes == set(CHECKOUT_PREFIXES)
 
 

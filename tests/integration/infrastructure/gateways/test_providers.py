@@ -2,6 +2,7 @@
 
 from contextlib import ExitStack
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -13,33 +14,30 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy, worker_settings
 from orderwright.infrastructure.gateways import providers
-from orderwright.infrastructure.gateways.adapter_selection import build_router, custom_adapter
+from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.infrastructure.gateways.health import check_services
 from orderwright.infrastructure.gateways.provider import (
     AdapterContext,
     CallLimit,
     PaymentFeatures,
-    Provider,
-    ProviderWebhooks,
+    ProviderDescription,
     WebhookReader,
 )
 from orderwright.workers.step_worker.settings import ServiceLimit
 
-ADAPTER = object()
+ADAPTER = SimpleNamespace(mode=lambda: "test", read_payment=lambda *_: None)
 SOURCE = WebhookSource(signature_header="Toy-Signature", secrets=list, verify=lambda *_: None, parse=lambda _: None)
-TOY = Provider(
+TOY = ProviderDescription(
     name="toy",
     service="payment",
     build=lambda _context: ADAPTER,
-    mode=lambda _context: "test",
+    checkout_prefixes=("toy_",),
     max_concurrency=3,
     call_limit=lambda _settings: CallLimit(threads=3, timeout_s=20),
-    payments=PaymentFeatures(max_calls=4, key_window_s=600, prepaid_token_prefixes=("toy_",), reports_state=True),
-    webhooks=ProviderWebhooks(
-        secret_setting="service_token",
-        source=lambda _secret: SOURCE,
-        reader=lambda _context: WebhookReader(lambda webhook: f"order-of-{webhook.about}"),
-    ),
+    payments=PaymentFeatures(max_calls=4, key_window_s=600, reports_state=True),
+    webhooks=lambda _settings: SOURCE,
+    webhook_secret_setting="service_token",
+    webhook_reader=lambda _context: WebhookReader(lambda webhook: f"order-of-{webhook.about}"),
 )
 
 
@@ -68,23 +66,24 @@ def test_policy_and_worker_use_the_limits_of_a_new_provider(settings):
 
 def test_health_check_asks_a_new_provider(settings, monkeypatch):
     assert list(check_services(settings)) == [ServiceHealth("payment", "toy", remark="test mode")]
-    monkeypatch.setattr(providers, "PROVIDERS", (replace(TOY, check=lambda _context: "the key is read-only"),))
+    monkeypatch.setattr(providers, "PROVIDERS", (replace(TOY, check=lambda *_: "the key is read-only"),))
     assert list(check_services(settings)) == [ServiceHealth("payment", "toy", error="the key is read-only")]
 
 
 def test_webhooks_of_a_new_provider_are_received_and_read(settings):
-    assert dict(providers.webhook_sources(settings)) == {"toy": SOURCE}
+    assert dict(providers.webhook_parsers(settings)) == {"toy": SOURCE}
     reader = providers.webhook_reader(AdapterContext(settings, ExitStack()))
     assert reader.find_order(WebhookEvent(service="toy", id="1", kind="paid", about="7")) == "order-of-7"
     with pytest.raises(Misconfigured, match="`service_token` is set, but `payment_service` is not `toy`"):
-        dict(providers.webhook_sources(settings.model_copy(update={"payment_service": ""})))
+        dict(providers.webhook_parsers(settings.model_copy(update={"payment_service": ""})))
 
 
-def test_custom_adapter_loads_from_the_working_directory(tmp_path, monkeypatch):
+def test_custom_adapter_loads_from_the_working_directory(settings, tmp_path, monkeypatch):
     (tmp_path / "adapter_in_working_directory.py").write_text("def create():\n    return 'adapter'\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", [])
-    assert custom_adapter("payment_service", "adapter_in_working_directory:create") == "adapter"
+    settings = settings.model_copy(update={"payment_service": "adapter_in_working_directory:create"})
+    assert providers.load("payment", settings).build(AdapterContext(settings, ExitStack())) == "adapter"
 
 
 @pytest.mark.parametrize(

@@ -44,7 +44,7 @@ def test_missing_read_permission_is_reported(stripe_account, resource):
     gateway = stripe_account.gateway("rk_test_restricted")
     gateway.check_permissions()
     stripe_account.behave(denied=[f"{resource}_read"])
-    assert gateway.check() == "test"
+    assert gateway.mode() == "test"
     with pytest.raises(Misconfigured, match=f"cannot read {resource.replace('_', ' ')}s"):
         gateway.check_permissions()
 

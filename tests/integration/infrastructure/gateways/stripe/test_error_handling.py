@@ -138,13 +138,13 @@ def test_malformed_secret_key_is_rejected_at_startup_without_leaking_it(key: str
 
 
 def test_check_verifies_the_secret_key(stripe_account: StripeAccount, gateway: StripeGateway) -> None:
-    assert gateway.check() == "test"
+    assert gateway.mode() == "test"
     unauthorized = stripe_gateway("sk_live_x", base_url=stripe_account.url, threads=1, deadline_s=10)
     with closing(unauthorized), pytest.raises(Misconfigured, match="Invalid API Key"):
-        unauthorized.check()
+        unauthorized.mode()
     stripe_account.close()
     with pytest.raises(Unavailable):
-        stripe_gateway(SECRET_KEY, base_url=stripe_account.url, threads=1, deadline_s=10).check()
+        stripe_gateway(SECRET_KEY, base_url=stripe_account.url, threads=1, deadline_s=10).mode()
 
 
 def test_request_has_authentication_version_and_idempotency_headers() -> None:

@@ -1,0 +1,97 @@
+"""Find out which encrypted tokens name a checkout payment, and let only one order use each payment.
+
+The tokens of a custom provider are stored encrypted, and only a worker is certain to have the provider's declaration.
+No scheduling rule may therefore depend on that declaration. Instead, a sync passes all of the order's tokens to the
+worker's gateway, and records the payments that they name as events. Every process decides from those events.
+
+A provider that declares nothing may not expect a token in `read_payment`, and may check a payment's owner only in
+`authorize`. It is asked only about the tokens of an order that was cancelled before any authorization.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.domain import outside
+from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable
+
+_TAKEN = outside.PaymentDeclined(code=outside.ANOTHER_ORDER, hard=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckoutPayments:
+    """`prefixes` returns the declared prefixes, or None. `read_token` takes an order ID and a token.
+
+    The conformance checks have no `bindings`, so they test the provider's own protection.
+    """
+
+    prefixes: Callable[[], tuple[str, ...] | None]
+    read_token: Callable[[str, str], outside.PaymentState | None]
+    bindings: PaymentBindings | None
+
+    def authorize(self, request: outside.AuthorizePayment, send: Callable[[], outside.Answer]) -> outside.Answer:
+        """Decline another order's checkout payment. Bind every other payment, for webhooks and `reconcile`."""
+        if self.bindings is None:
+            return send()
+        is_checkout = request.token.startswith(self.prefixes() or ())
+        if is_checkout and self._belongs_to_another(request.token, request.order_id):
+            return _TAKEN
+        response = send()
+        match response:
+            case outside.PaymentAuthorized() | outside.PaymentCaptured():
+                is_own = self._claim(response.reference, request.order_id)
+                if not is_own and (is_checkout or isinstance(response, outside.PaymentCaptured)):
+                    return _TAKEN
+            case outside.Pending() if is_checkout:
+                response = outside.PendingCheckout(reference=response.reference, after=response.after)
+            case outside.PaymentDeclined() if response.code != outside.MUST_ACT:
+                return response  # the provider may know that the payment is another order's
+            case _:
+                pass
+        if is_checkout:
+            self._claim(request.token, request.order_id)
+        return response
+
+    def with_tokens(
+        self, request: outside.ReadPayments, known: Mapping[str, outside.PaymentState]
+    ) -> dict[str, outside.PaymentState]:
+        """Add the order's own payments that the request's tokens name to the states of its references."""
+        for reference in known:  # it has no binding after a restore, or if an earlier release authorized it
+            self._claim(reference, request.order_id)
+        states = dict(known)
+        for token in request.tokens:
+            if token in states:
+                continue
+            state = self._read_token(request, token)
+            if state and self._claim(state.reference, request.order_id):
+                states[token] = state
+        return states
+
+    def _read_token(self, request: outside.ReadPayments, token: str) -> outside.PaymentState | None:
+        prefixes = self.prefixes()
+        if prefixes is None:
+            try:
+                return self.read_token(request.order_id, token) if request.is_abandoned else None
+            except LookupError:  # the adapter knows only the references that it has returned
+                return None
+        if not token.startswith(prefixes):
+            return None
+        state = self.read_token(request.order_id, token)
+        return state if state and self._claim(token, request.order_id) else None
+
+    def _belongs_to_another(self, payment: str, order_id: str) -> bool:
+        bindings = self.bindings
+        return bindings is not None and _owner(lambda: bindings.orders_of([payment]).get(payment, order_id)) != order_id
+
+    def _claim(self, payment: str, order_id: str) -> bool:
+        bindings = self.bindings
+        return bindings is None or _owner(lambda: bindings.bind(payment, order_id)) == order_id
+
+
+def _owner(query: Callable[[], str]) -> str:
+    """Run the query. After a database failure, the worker retries without counting an outage at the provider."""
+    try:
+        return run_blocking(query)
+    except StoreUnavailable as error:
+        raise OutcomeUnknown(f"cannot check which order owns the payment: {error.reason}", remembered=True) from None

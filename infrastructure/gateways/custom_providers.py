@@ -1,0 +1,112 @@
+"""Import the provider that a setting names as `package.module:name`, and describe it like a built-in one."""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+from uuid import uuid4
+
+import structlog
+
+from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
+from orderwright.application.ports.providers import Options, Provider, Service, Webhook, WebhookParser
+from orderwright.application.settings.startup_settings import PROVIDER_NAME, Settings
+from orderwright.application.user_code import import_object
+from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, UndecodableMessage
+from orderwright.domain.streams import order_of_key
+from orderwright.domain.values import Money
+from orderwright.infrastructure.gateways.provider import AdapterContext, EventParser, ProviderDescription
+
+log = structlog.get_logger()
+
+_MAX_ID_LENGTH = 1000
+
+
+def describe(service: Service, path: str) -> ProviderDescription:
+    """Import a `Provider`, or a factory without arguments, which declares nothing. Raises `Misconfigured`."""
+    with _loading(service, path):
+        target = import_object(path)
+    if isinstance(target, Provider):
+        declared = target
+    else:
+        declared = Provider(name="custom", service=service, build=lambda _options: target())
+    _check_declaration(declared, service, path)
+
+    def build(context: AdapterContext) -> Any:  # noqa: ANN401 - an adapter
+        with _loading(service, path):
+            return declared.build(_options(declared.name, context.settings))
+
+    def webhooks(settings: Settings) -> EventParser | None:
+        with _loading(service, path):
+            parse = declared.webhooks(_options(declared.name, settings)) if declared.webhooks else None
+        return partial(_parse_webhook, declared.name, parse) if parse else None
+
+    return ProviderDescription(
+        name=declared.name,
+        service=service,
+        build=build,
+        checkout_prefixes=declared.checkout_prefixes,
+        validate=partial(_validate, declared.validate) if declared.validate else None,
+        webhooks=webhooks,
+        listing=declared.listing,
+        test_payment=declared.test_payment,
+        may_share_adapter=declared is not target,
+    )
+
+
+@contextmanager
+def _loading(service: str, path: str) -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:  # third-party code can raise anything
+        reason = str(error) if isinstance(error, Misconfigured) else f"{type(error).__name__}: {error}"
+        raise Misconfigured(f"{service}_service: {path} cannot be loaded: {reason}") from error
+
+
+def _check_declaration(declared: Provider, service: str, path: str) -> None:
+    if declared.service != service:
+        raise Misconfigured(f"{service}_service: {path} declares the service `{declared.service}`")
+    if not re.fullmatch(PROVIDER_NAME, declared.name):
+        raise Misconfigured(f"{service}_service: the name of {path} must consist of lowercase letters and digits")
+    if not isinstance(declared.checkout_prefixes, tuple | None):
+        raise Misconfigured(f"{service}_service: the `checkout_prefixes` of {path} must be a tuple")
+
+
+def _options(name: str, settings: Settings) -> Options:
+    return Options(name, {key: value.get_secret_value() for key, value in settings.providers.get(name, {}).items()})
+
+
+def _validate(validate: Callable[[Money, str], object], amount: Money, token: str) -> None:
+    """Accept the order if the validation itself fails, because the customer may have paid."""
+    try:
+        validate(amount, token)
+    except CommandRefused:
+        raise
+    except Exception as error:  # noqa: BLE001 - its message may quote the token
+        log.warning("the provider's `validate` failed, so the token was not checked", error=type(error).__name__)
+
+
+def _parse_webhook(name: str, parse: WebhookParser, headers: Mapping[str, str], body: bytes) -> WebhookEvent | None:
+    try:
+        webhook = parse(headers, body)
+    except OrderwrightError:
+        raise
+    except Exception as error:  # noqa: BLE001 - its message may quote the body
+        raise UndecodableMessage(f"the provider's parser raised {type(error).__name__}") from None
+    return None if webhook is None else _to_event(name, webhook)
+
+
+def _to_event(name: str, webhook: Webhook) -> WebhookEvent | None:
+    for text in (webhook.payment, webhook.key, webhook.id):
+        if not (isinstance(text, str) and text.isprintable() and len(text.encode()) <= _MAX_ID_LENGTH):
+            raise UndecodableMessage(f"each ID in a webhook must be printable text of at most {_MAX_ID_LENGTH} bytes")
+    event_id = webhook.id or uuid4().hex
+    if webhook.payment:
+        return WebhookEvent(service=name, id=event_id, kind="webhook", about=webhook.payment, payment=webhook.payment)
+    if not re.fullmatch(IDEMPOTENCY_KEY_PATTERN, webhook.key):
+        return None  # another application that shares the account made the request
+    order_id = order_of_key(webhook.key)
+    return WebhookEvent(
+        service=SERVICES, id=f"{name}:{event_id}", kind="look_again", about=webhook.key, order_id=order_id
+    )
