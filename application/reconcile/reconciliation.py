@@ -15,6 +15,7 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.providers import PaymentListing
 from orderwright.application.ports.store import QueryStore, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reconcile.payments import (
@@ -24,7 +25,7 @@ from orderwright.application.reconcile.payments import (
     ReadLedger,
     RecentOperations,
 )
-from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
+from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.application.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.domain import stock as stocks
 from orderwright.domain.process.core.restore import Restore

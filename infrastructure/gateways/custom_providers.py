@@ -90,16 +90,16 @@ def _validate(validate: Callable[[Money, str], object], amount: Money, token: st
 def _parse_webhook(name: str, parse: WebhookParser, headers: Mapping[str, str], body: bytes) -> WebhookEvent | None:
     try:
         webhook = parse(headers, body)
+        return None if webhook is None else _to_event(name, webhook)
     except OrderwrightError:
         raise
     except Exception as error:  # noqa: BLE001 - its message may quote the body
         raise UndecodableMessage(f"the provider's parser raised {type(error).__name__}") from None
-    return None if webhook is None else _to_event(name, webhook)
 
 
 def _to_event(name: str, webhook: Webhook) -> WebhookEvent | None:
     for text in (webhook.payment, webhook.key, webhook.id):
-        if not (isinstance(text, str) and text.isprintable() and len(text.encode()) <= _MAX_ID_LENGTH):
+        if not (text.isprintable() and len(text.encode()) <= _MAX_ID_LENGTH):
             raise UndecodableMessage(f"each ID in a webhook must be printable text of at most {_MAX_ID_LENGTH} bytes")
     event_id = webhook.id or uuid4().hex
     if webhook.payment:

@@ -107,8 +107,10 @@ PAYMENT_STATE = Query(
     query_parameters=(
         (
             "order_id",
-            "Sent with a declared checkout token. Return 404 if the payment is unknown or another order's. "
-            "Otherwise add the `reference` that an authorization returns, and `awaiting_customer` if it is unpaid",
+            (
+                "Sent with a declared checkout token. Return 404 if the payment is unknown or another order's. "
+                "Otherwise add the `reference` that an authorization returns, and `awaiting_customer` if it is unpaid"
+            ),
         ),
     ),
 )

@@ -77,7 +77,7 @@ class Gateway:
         payment = self._api.get("payment", id=reference)
         return _totals(payment) if payment else None
 
-    def pay(self, amount: ow.Money, captured: bool) -> str:
+    def pay(self, amount: ow.Money, captured: bool) -> str:  # noqa: FBT001
         return self._api.post("test_checkout", amount=amount.amount, currency=amount.currency, captured=captured)["id"]
 
     def _send(self, request: ow.PaymentRequest, operation: str, **fields: object) -> ow.PaymentAnswer:

@@ -74,7 +74,7 @@ class Account:
 
     def get(self, path: str, query: Json) -> tuple[int, object]:
         if path == "result":
-            return 200, self._results.get(query["key"])
+            return 200, self._result(query["key"]) if query["key"] in self._requests else None
         if path == "payment":
             return 200, self.payments.get(query["id"])
         payments = list(self.payments.values())
@@ -87,10 +87,14 @@ class Account:
         if path == "test_checkout":
             return 200, self.checkout(**body)
         key = body.pop("key")
-        if self._requests.setdefault(key, (path, dict(body))) != (path, body):
+        if self._requests.setdefault(key, (path, body)) != (path, body):
             return 409, None
+        return 200, self._result(key)
+
+    def _result(self, key: str) -> Json:
         if key in self._results:
-            return 200, self._results[key]
+            return self._results[key]
+        path, body = deepcopy(self._requests[key])
         operation = {"assign": self.assign, "capture": self.capture, "cancel": self.cancel, "refund": self.refund}[path]
         result: Json = {"error": "no_such_payment"}
         if payment := self.payments.get(body.pop("payment")):
@@ -98,7 +102,7 @@ class Account:
             result = deepcopy(operation(payment, **body))
         if not result.get("open"):  # the result for an unpaid checkout is not final
             self._results[key] = result
-        return 200, result
+        return result
 
 
 class Server(ThreadingHTTPServer):

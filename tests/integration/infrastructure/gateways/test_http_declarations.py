@@ -1,0 +1,103 @@
+"""An HTTP service declares its checkout tokens and its mode in its health check."""
+
+import json
+from contextlib import ExitStack
+from threading import Thread
+from types import SimpleNamespace
+
+import pytest
+from werkzeug import Request, Response
+from werkzeug.serving import make_server
+
+from orderwright.application.settings.loader import load
+from orderwright.domain.errors import Misconfigured, Poison, Unavailable
+from orderwright.domain.outside import ReadPayments, VoidPayment
+from orderwright.entrypoints.bootstrap.external_services import Gateway
+from tests.kit.payments.storage import Bindings
+
+OFFLINE = {"carrier_service": "manual", "warehouse_service": "manual", "mail_service": "none", "risk_service": "none"}
+SIMULATED = "orderwright.infrastructure.gateways.inprocess:StatelessServices"
+PAID = {"reference": "payment-1", "currency": "EUR", "captured": 600, "capturable": 0}
+VOID = VoidPayment(key="o1:void:1", authorization="payment-1")
+
+
+@pytest.fixture
+def service():
+    """A payment service that answers from `bodies`, by path. The body None gives status 503."""
+    service = SimpleNamespace(bodies={"/payments/authorizations/tr_1": PAID}, requests=[])
+
+    @Request.application
+    def respond(request):
+        if request.path != "/healthz":
+            service.requests.append(request.full_path)
+        body = service.bodies.get(request.path, {"error": "not_found"})
+        status = 503 if body is None else 404 if "error" in body else 200
+        return Response(json.dumps(body), status, content_type="application/json")
+
+    with make_server("127.0.0.1", 0, respond, threaded=True) as server, ExitStack() as stack:
+        Thread(target=server.serve_forever, args=[0.005], daemon=True).start()
+        stack.callback(server.shutdown)
+
+        def router(**values):
+            values = OFFLINE | {"payment_service": f"http://127.0.0.1:{server.port}", "sync_payments": True} | values
+            return Gateway(load(values, environment={})[0], stack).router(Bindings(), None)
+
+        service.router = router
+        yield service
+
+
+def read(router, *tokens, is_abandoned=False):
+    request = ReadPayments(order_id="o1", references=(), tokens=tokens, is_abandoned=is_abandoned)
+    return {token: state.reference for token, state in router.read_payments(request).states.items()}
+
+
+def live_adapter():
+    return SimpleNamespace(mode=lambda: "live")
+
+
+def test_only_declared_tokens_are_read_even_if_the_service_starts_after_the_worker(service):
+    service.bodies["/healthz"] = None
+    router = service.router()
+    with pytest.raises(Unavailable):
+        read(router, "tr_1")
+    service.bodies["/healthz"] = {"mode": "an invalid one", "checkout_prefixes": ["tr_"]}
+    assert read(router, "card_1", "tr_1", "tr_2") == {"tr_1": "payment-1"}
+    assert service.requests == [f"/payments/authorizations/{token}?order_id=o1" for token in ("tr_1", "tr_2")]
+
+
+def test_declared_tokens_require_the_payment_sync(service):
+    service.bodies["/healthz"] = {"checkout_prefixes": ["tr_"]}
+    with pytest.raises(Misconfigured, match="sync_payments"):
+        service.router(sync_payments=False)
+
+
+def test_staff_must_return_the_money_of_a_cancelled_order_if_the_service_declares_nothing(service):
+    router = service.router()
+    assert read(router, "tr_1") == {}
+    assert read(router, "card_1", is_abandoned=True) == {}
+    with pytest.raises(Poison, match="refund or void it at the provider"):
+        read(router, "tr_1", is_abandoned=True)
+    refund = {"reference": "refund-1", "amount": 600, "status": "succeeded", "ours": False}
+    service.bodies["/payments/authorizations/tr_1"] = PAID | {"refunds": [refund]}
+    assert read(router, "tr_1", is_abandoned=True) == {}
+
+
+@pytest.mark.parametrize("payment", [{}, {"payment_service": f"{__name__}:live_adapter"}], ids=["http", "python"])
+def test_a_worker_refuses_a_live_custom_service_with_a_simulated_carrier(service, payment):
+    service.bodies["/healthz"] = {"mode": "live"}
+    with pytest.raises(Misconfigured, match="must not be combined with the live payment service"):
+        service.router(carrier_service=SIMULATED, **payment)
+    assert service.router(carrier_service=SIMULATED, allow_simulated="carrier", **payment).guard is None
+
+
+def test_a_service_that_starts_after_the_worker_gets_no_request_while_it_may_be_live(service):
+    service.bodies |= {"/healthz": None, "/payments/voids": {"result": "voided", "reference": "void-1"}}
+    router = service.router(carrier_service=SIMULATED)
+    with pytest.raises(Unavailable, match="its mode is unknown"):
+        router.call(VOID, inquire_first=False)
+    service.bodies["/healthz"] = {"mode": "live"}
+    with pytest.raises(Unavailable, match="the live payment service"):
+        router.call(VOID, inquire_first=False)
+    assert service.requests == []
+    service.bodies["/healthz"] = {"mode": "test"}
+    assert router.call(VOID, inquire_first=False).reference == "void-1"
