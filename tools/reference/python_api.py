@@ -8,7 +8,7 @@ from enum import Enum
 from msgspec import Struct
 
 import orderwright
-from orderwright import commands, imports, models, outbox, testing
+from orderwright import adapters, commands, imports, models, outbox, testing
 from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
@@ -17,16 +17,22 @@ LINE_LENGTH = 100
 
 def blocks() -> list[str]:
     result = []
-    for module in (orderwright, models, commands, outbox, imports, testing):
+    described: dict[str, object] = {}
+    for module in (orderwright, models, commands, outbox, imports, testing, adapters):
         names = module.__all__
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:
-            result += [f"### {name}", *_describe(getattr(module, name))]
+            value = getattr(module, name)
+            if described.get(name) is not value:  # two modules can export one class
+                result += [f"### {name}", *_describe(value, name)]
+                described[name] = value
     events = "Exports `Envelope`, the base class `Event`, and every class in the [event reference](events.md)."
     return [*result, "## orderwright.events", events, "### Envelope", *_describe(Envelope)]
 
 
-def _describe(cls: object) -> list[str]:
+def _describe(cls: object, exported_as: str = "") -> list[str]:  # noqa: PLR0911 - one case per kind of object
+    if isinstance(cls, str):
+        return [f'The constant `"{cls}"`.']
     if inspect.isfunction(cls):
         return [_signature(cls), prose(cls.__doc__)]
     if not isinstance(cls, type):
@@ -38,7 +44,7 @@ def _describe(cls: object) -> list[str]:
         return [*result, f"Inherits from {code_list(base.__name__ for base in cls.__bases__)}."]
     if is_dataclass(cls) or issubclass(cls, Struct):
         rows = [(f"`{name}`", doc) for name in inspect.signature(cls).parameters if (doc := field_doc(cls, name))]
-        result += [_signature(cls), table(("Field", "Description"), rows)]
+        result += [_signature(cls, exported_as), table(("Field", "Description"), rows)]
     if issubclass(cls, commands.Command | orderwright.Projection):
         return result  # only Orderwright calls their methods
     return result + _members(cls)
@@ -59,7 +65,7 @@ def _members(cls: type) -> list[str]:
     return result
 
 
-def _signature(function: Callable[..., object]) -> str:
+def _signature(function: Callable[..., object], exported_as: str = "") -> str:
     signature = inspect.signature(function)
     parts = []
     for name, parameter in signature.parameters.items():
@@ -73,4 +79,4 @@ def _signature(function: Callable[..., object]) -> str:
     if len(arguments) > LINE_LENGTH:
         arguments = "".join(f"\n    {part}," for part in parts) + "\n"
     returns = "" if isinstance(function, type) else f" -> {type_name(signature.return_annotation)}"
-    return f"```text\n{function.__name__}({arguments}){returns}\n```"
+    return f"```text\n{exported_as or function.__name__}({arguments}){returns}\n```"

@@ -12,6 +12,7 @@ import pytest
 from orderwright.application.settings.loader import load
 from tests.kit.docs.page import Page, run_script
 from tests.kit.paths import ROOT
+from tests.kit.servers.examplepay import PACKAGE
 from tests.kit.servers.ports import reserve_port
 
 PAGE = Page("docs/how-to/custom-integrations.md")
@@ -23,7 +24,7 @@ def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_
         pytest.skip("openssl or curl is not installed")
     for name in ("warehouse_service.py", "gift_cards.py"):
         shutil.copy(ROOT / "examples" / name, tmp_path)
-    over_http, in_python = PAGE.blocks("sh")
+    over_http, _, in_python = PAGE.blocks("sh")
     wait = "until curl -s http://127.0.0.1:8100; do read -t 0.2 <> <(:) || true; done\n"
     start, check = over_http.split("orderwright services check", 1)
     list_picks = 'curl -H "Authorization: Bearer $ORDERWRIGHT_SERVICE_TOKEN" http://127.0.0.1:8100/'
@@ -45,6 +46,29 @@ def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_
     )
     assert len(before.keys() - after.keys()) == 1
     assert "ok    A declined payment is a regular response" in result.stdout
+
+
+@pytest.mark.process
+def test_the_example_package_installs_and_passes_the_conformance_checks(tmp_path: Path) -> None:
+    """Build the wheel without the network, and unpack it where only this test imports it."""
+    shutil.copytree(PACKAGE, tmp_path / "examplepay")
+    install = "(cd examplepay && python -m hatchling build -t wheel && python -m zipfile -e dist/*.whl ../site)"
+    wait = "until (: </dev/tcp/127.0.0.1/8200) 2>/dev/null; do read -t 0.2 <> <(:) || true; done\n"
+    script = PAGE.blocks("sh")[1].replace("pip install ./examplepay", install).replace("&\n", f"&\n{wait}")
+    result = run_script(
+        f"export PYTHONPATH={tmp_path / 'site'}:{ROOT / 'src'}\n" + script.replace("8200", str(reserve_port())),
+        tmp_path,
+        PATH=os.pathsep.join([str(tmp_path / "bin"), str(Path(sys.executable).parent), os.environ["PATH"]]),
+    )
+    assert len(re.findall("^ok ", result.stdout, re.MULTILINE)) == 19
+    assert re.findall("^(?:skip|fail) +(.*)", result.stdout, re.MULTILINE) == [
+        "Requests with an invalid token are rejected"
+    ]
+
+
+def test_the_example_package_imports_only_the_public_module() -> None:
+    source = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.glob("examplepay/*.py"))
+    assert set(re.findall(r"(?:from|import) orderwright.*", source)) == {"from orderwright import adapters as ow"}
 
 
 def test_documented_defaults_match_the_settings() -> None:

@@ -282,8 +282,7 @@ def test_doctor_warns_if_an_adapter_can_read_payments_but_never_does(declare, ad
 
 
 def check(settings, flags=""):
-    output = cli(f"services check payment --json {flags}", settings).stdout
-    return [json.loads(line) for line in output.splitlines()]
+    return json.loads(cli(f"services check payment --json {flags}", settings).stdout)
 
 
 def with_state(state, results):
