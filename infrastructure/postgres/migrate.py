@@ -32,6 +32,7 @@ from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure.postgres.database import validate_dsn
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
+from orderwright.infrastructure.postgres.schema_check import expected_tables
 from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, session_pid
 
 log = get_logger()
@@ -42,6 +43,7 @@ Progress = Callable[[str], None]
 LOCK_TIMEOUT = "300ms"
 STATEMENT_TIMEOUT = "1h"
 PGMQ_VERSION = 0
+BUILD_SCHEMA_VERSION = 3
 _INCOMPLETE_SCHEMA_ERRORS = (
     psycopg.errors.UndefinedTable,
     psycopg.errors.UndefinedFunction,
@@ -49,6 +51,14 @@ _INCOMPLETE_SCHEMA_ERRORS = (
     psycopg.errors.InvalidColumnReference,  # ON CONFLICT without its unique index
     psycopg.errors.DuplicateTable,  # the table exists, but the record of its migration does not
 )
+OWN_SCHEMA_ADVICE = (
+    "Orderwright needs its own database or schema. Set database_url to an empty database, or run "
+    "`CREATE SCHEMA orderwright` and add options=-csearch_path%3Dorderwright to the URL."
+)
+RELATIONS_QUERY = """
+    SELECT c.relname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
+    WHERE n.nspname = current_schema() AND c.relname = ANY (%s) AND c.relname <> 'orderwright_migrations'
+    ORDER BY 1"""
 CREATE_MIGRATIONS_TABLE = """
     CREATE TABLE IF NOT EXISTS orderwright_migrations (
         version     integer PRIMARY KEY,
@@ -143,6 +153,7 @@ def up(
     """
     migrations = read_migrations(folder)
     with connect(dsn) as connection, migration_lock(connection, timeout_s=lock_wait_s):
+        _check_not_shared(connection)
         connection.execute(CREATE_MIGRATIONS_TABLE)
         _check_compatible(_applied(connection), migrations)
         pending = _pending(connection, migrations)
@@ -252,6 +263,27 @@ def _pending(connection: Connection, migrations: list[Migration]) -> dict[int, s
     return pending | {m.version: m.name for m in migrations if m.version not in applied}
 
 
+def _check_not_shared(connection: Connection) -> None:
+    """Refuse to install beside another installation, or beside an application's tables with the same names.
+
+    One migration creates both the table `checkpoints` and the schema `orderwright_build`, whose name is fixed. A
+    restore creates that schema before any table.
+    """
+    existing = [name for (name,) in connection.execute(RELATIONS_QUERY, [expected_tables()])]
+    [(has_build_schema,)] = connection.execute("SELECT to_regnamespace('orderwright_build') IS NOT NULL")
+    last_applied = max(_applied(connection), default=PGMQ_VERSION)
+    if has_build_schema and last_applied < BUILD_SCHEMA_VERSION and "checkpoints" not in existing:
+        raise Misconfigured(
+            "This database already contains another Orderwright installation, or part of one (the schema "
+            "orderwright_build). Each installation needs its own database; a second schema is not enough. Set "
+            "database_url to an empty database, or correct its search_path to use the existing installation."
+        )
+    if existing and not has_build_schema and last_applied == PGMQ_VERSION:
+        raise Misconfigured(
+            f"The schema already has tables with names that Orderwright uses: {', '.join(existing)}. {OWN_SCHEMA_ADVICE}"
+        )
+
+
 def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migration]) -> None:
     by_version = {migration.version: migration for migration in migrations}
     last = max(applied, default=PGMQ_VERSION)
@@ -287,6 +319,10 @@ def _apply_pgmq(connection: Connection) -> str:
 
 def _failure(name: str, error: psycopg.Error) -> Misconfigured:
     advice = f"\n{RESTORE_ADVICE}" if isinstance(error, _INCOMPLETE_SCHEMA_ERRORS) else ""
+    if isinstance(error, (psycopg.errors.DuplicateTable, psycopg.errors.DuplicateFunction)):
+        advice += (
+            "\nIf that object belongs to another application, move it: Orderwright needs its own database or schema."
+        )
     return Misconfigured(f"{name} failed and was rolled back: {error}{advice}")
 
 

@@ -43,12 +43,17 @@ def verify(dsn: str) -> None:
 def defects(dsn: str) -> list[SchemaDefect]:
     """Return the missing and invalid objects, tables first. Any database role can call this."""
     expected = _expected()
-    tables = [item.name for item in expected if item.kind == "table"]
+    tables = expected_tables()
     with (
         database.open_session(dsn, application="orderwright schema check", writable=False) as connection,
         database.with_timeout(connection, _TIMEOUT_S),
     ):
         return [*_compare(expected, read_objects(connection, tables)), *_missing_projection_tables(connection, tables)]
+
+
+def expected_tables() -> list[str]:
+    """Return the names of the tables of a fully migrated database."""
+    return [item.name for item in _expected() if item.kind == "table"]
 
 
 def read_objects(connection: database.Connection, tables: list[str] | None = None) -> list[DatabaseObject]:

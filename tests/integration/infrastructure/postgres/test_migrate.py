@@ -7,6 +7,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.postgres import migrate
@@ -231,3 +232,24 @@ def test_an_unreadable_database_address_is_rejected(directory: Path) -> None:
 def test_lost_connection_raises_store_unavailable(database: str) -> None:
     with pytest.raises(StoreUnavailable), connect(database) as connection:
         connection.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+
+
+def test_a_second_installation_in_one_database_is_refused_before_any_change(database: str) -> None:
+    with psycopg.connect(database, autocommit=True) as connection:
+        connection.execute("CREATE SCHEMA second")
+        with pytest.raises(Misconfigured, match="needs its own database"):
+            migrate.up(make_conninfo(database, options="-csearch_path=second"))
+        assert connection.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'second'").fetchall() == []
+
+
+def test_tables_of_an_application_are_named_and_a_separate_schema_avoids_them(empty_database: str) -> None:
+    with psycopg.connect(empty_database, autocommit=True) as connection:
+        connection.execute("CREATE TABLE events (); CREATE TABLE subscriptions (); CREATE TABLE venues ()")
+        with pytest.raises(Misconfigured, match=r"events, subscriptions\. .* its own database or schema") as raised:
+            migrate.up(empty_database)
+        assert "restore" not in str(raised.value)
+        connection.execute("CREATE SCHEMA orderwright")
+        own_schema = make_conninfo(empty_database, options="-csearch_path=orderwright")
+        migrate.up(own_schema)
+        assert migrate.check(own_schema) == []
+        assert connection.execute("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").fetchone() == (3,)
