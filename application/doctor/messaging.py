@@ -1,10 +1,11 @@
-"""Health checks for the messages that Orderwright exchanges with other systems: the outbox and the webhooks.
+"""Health checks for the messages that Orderwright exchanges with other systems.
 
 The checks report these conditions:
 
 - Submitted orders have waited too long in the transactional outbox table.
 - The processing of incoming webhooks is pending or has failed.
 - Deliveries of outgoing webhooks to an endpoint are delayed, or the endpoint returned HTTP 410 (Gone).
+- A subscription's handler fails, or its consumer is behind.
 """
 
 from collections.abc import Iterator, Sequence
@@ -12,8 +13,11 @@ from datetime import timedelta
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.intake.outbox_interface import Outbox
+from orderwright.application.ports.event_feed import SubscriptionStatus
 from orderwright.application.ports.incoming_webhooks import WebhookCounts
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
+from orderwright.application.queries.display_formatting import format_duration
+from orderwright.domain.event_summary_formatting import format_count
 
 MAX_OUTBOX_WAIT = timedelta(minutes=1)
 MAX_ENDPOINT_LAG_S = 300.0
@@ -62,6 +66,25 @@ def outgoing_webhooks(endpoints: Sequence[EndpointStatus]) -> Iterator[Finding]:
         enabled, pending = sum(each.enabled for each in endpoints), sum(each.pending for each in endpoints)
         why = f"{enabled} of {len(endpoints)} endpoints enabled, {pending} deliveries pending"
         yield Finding.ok("outgoing webhooks", why)
+
+
+def subscriptions(statuses: Sequence[SubscriptionStatus]) -> Iterator[Finding]:
+    """Yield one finding for each subscription of a Python program."""
+    for status in statuses:
+        if status.is_internal:
+            continue
+        check = f"subscription {status.name}"
+        behind = f"{format_count(status.lag, 'event')} and {format_duration(status.lag_s)} behind the event log"
+        if status.error:
+            skip = f"orderwright subscriptions skip {status.name} {status.next_position} --reason ..."
+            fix = f"fix the error in the subscriber's log, or skip the event with `{skip}`"
+            yield Finding.fail(check, f"the handler raised {status.error}, and is {behind}", fix=fix)
+        elif status.lag_s > status.max_lag_s:
+            delete = f"orderwright subscriptions delete {status.name}"
+            fix = f"make sure that the subscriber is running; if you no longer need it, run `{delete}`"
+            yield Finding.warn(check, f"the subscriber is {behind}", fix=fix)
+        else:
+            yield Finding.ok(check, f"at {status.position} of {status.position + status.lag}")
 
 
 def _problem(endpoint: EndpointStatus) -> tuple[str, str] | None:

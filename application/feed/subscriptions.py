@@ -17,7 +17,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.feed.envelope import Envelope, from_recorded
 from orderwright.application.feed.reader import POLL_INTERVAL_S, read_pages
 from orderwright.application.leases.manager import Lease, LeaseManager
-from orderwright.application.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.ports.event_feed import CheckpointMoved, EventFeed, EventFilter
 from orderwright.application.ports.leases import LeaseLost, LeaseTaken
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
@@ -25,6 +25,7 @@ Handler = Callable[[Envelope[Any]], object]
 Start = Literal["now", "beginning"]
 
 CHECKPOINT_INTERVAL_S = 0.1
+MOVE_CHECK_INTERVAL_S = 1.0
 MAX_RETRY_DELAY_S = 60.0
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
@@ -48,12 +49,24 @@ def create_subscription(feed: EventFeed, name: str, start: Start) -> None:
 
 def delete_subscription(feed: EventFeed, leases: LeaseManager, name: str) -> None:
     """Delete a subscription. Raises `CommandRefused` if it does not exist or has an active consumer."""
-    _load_position(feed, name)
+    load_position(feed, name)
     try:
         with leases.hold(lease_name(name)) as lease:
             feed.delete_subscription(name, lease.guard)
     except LeaseTaken:
         raise CommandRefused(f"subscription {name!r} has an active consumer; stop it first") from None
+
+
+def load_position(feed: EventFeed, name: str) -> int:
+    """Return the checkpoint of a program's subscription. Raises `CommandRefused` if there is none."""
+    if name.startswith(("shop:", "webhook:")):
+        raise CommandRefused(
+            f"Orderwright manages subscription {name!r} itself; use `orderwright shops` or `orderwright webhooks`"
+        )
+    position = feed.checkpoint(name) if _NAME.fullmatch(name) else None
+    if position is None:
+        raise CommandRefused(f"there is no subscription {name!r}; see `orderwright subscriptions list`")
+    return position
 
 
 class Consumer:
@@ -77,6 +90,7 @@ class Consumer:
         self._open_feed = open_feed
         self._leases = leases
         self._log = log.bind(subscription=name)
+        self._handled = 0
         self._stopping = False  # not a threading.Event, whose lock can deadlock in a signal handler
 
     def run(self, handler: Handler) -> None:
@@ -93,34 +107,43 @@ class Consumer:
 
     def catch_up(self, handler: Handler) -> int:
         """Deliver the events stored so far and return their number. Errors propagate."""
-        return self._consume(handler, follow=False)
+        handled_before = self._handled
+        self._consume(handler, follow=False)
+        return self._handled - handled_before
 
     def stop(self) -> None:
         """Stop after the current event."""
         self._stopping = True
 
-    def _consume(self, handler: Handler, *, follow: bool) -> int:
-        handled = 0
+    def _consume(self, handler: Handler, *, follow: bool) -> None:
         with self._leases.hold(lease_name(self._name), outside=True) as lease:
             feed = self._open_feed()
-            checkpoint = _Checkpoint(feed, self._name, lease)
-            try:
-                for page in read_pages(feed, self._matching, after=checkpoint.position, follow=follow):
-                    for recorded in page.events:
-                        if not self._deliver(handler, from_recorded(recorded), checkpoint, retry=follow):
-                            break
-                        handled += 1
-                    else:
-                        checkpoint.advance(page.position)
-                    if self._stopping:
+            feed.set_scheduled(self._name, is_scheduled=not follow)
+            while True:
+                try:
+                    self._read(feed, handler, _Checkpoint(feed, self._name, lease), follow=follow)
+                except CheckpointMoved:
+                    self._log.info("an operator moved the checkpoint; resuming there")
+                else:
+                    return
+
+    def _read(self, feed: EventFeed, handler: Handler, checkpoint: "_Checkpoint", *, follow: bool) -> None:
+        try:
+            for page in read_pages(feed, self._matching, after=checkpoint.position, follow=follow):
+                for recorded in page.events:
+                    if not self._deliver(handler, from_recorded(recorded), checkpoint, retry=follow):
                         break
-                    lease.check()
-            except BaseException:
-                with suppress(LeaseLost, StoreUnavailable):  # the next consumer repeats the unsaved events
-                    checkpoint.save()
-                raise
-            checkpoint.save()
-        return handled
+                else:
+                    checkpoint.advance(page.position)
+                if self._stopping:
+                    break
+                checkpoint.lease.check()
+                checkpoint.check_unmoved()
+        except BaseException:
+            with suppress(LeaseLost, StoreUnavailable, CheckpointMoved):  # the next consumer repeats the unsaved events
+                checkpoint.save()
+            raise
+        checkpoint.save()
 
     def _deliver(self, handler: Handler, envelope: Envelope[Any], checkpoint: "_Checkpoint", *, retry: bool) -> bool:
         """Call the handler until it succeeds. Return False if the consumer was stopped first."""
@@ -130,24 +153,27 @@ class Consumer:
             try:
                 result = handler(envelope)
             except Exception as error:
+                checkpoint.position = envelope.position - 1  # passes filtered events, so this one is the next
                 # The message is not stored, because it can contain secrets or personal data.
                 checkpoint.save(error=f"{type(error).__name__} on {envelope.type} at position {envelope.position}")
                 if not retry:
                     raise
                 self._log.exception("subscription handler failed; retrying", position=envelope.position)
-                self._wait(backoff.next_delay())
+                self._wait(backoff.next_delay(), checkpoint.check_unmoved)
                 continue
             if inspect.iscoroutine(result):
                 result.close()
                 raise TypeError("the handler must be synchronous; call asyncio.run() in it to run async code")
+            self._handled += 1
             checkpoint.advance(envelope.position)
             return True
         return False
 
-    def _wait(self, seconds: float) -> None:
+    def _wait(self, seconds: float, check: Callable[[], None] = lambda: None) -> None:
         deadline = time.monotonic() + seconds
         while not self._stopping and time.monotonic() < deadline:
             time.sleep(POLL_INTERVAL_S)
+            check()
 
 
 class _Checkpoint:
@@ -155,24 +181,25 @@ class _Checkpoint:
 
     def __init__(self, feed: EventFeed, name: str, lease: Lease) -> None:
         self.lease = lease
-        self.position = self._saved = _load_position(feed, name)
+        self.position = self._saved = load_position(feed, name)
         self._feed = feed
         self._name = name
-        self._saved_at = time.monotonic()
+        self._saved_at = self._checked_at = time.monotonic()
 
     def advance(self, position: int) -> None:
         self.position = position
         if time.monotonic() - self._saved_at >= CHECKPOINT_INTERVAL_S:
             self.save()
 
+    def check_unmoved(self) -> None:
+        """Raise `CheckpointMoved` if an operator has moved it. A consumer that is idle or waiting saves nothing."""
+        if time.monotonic() - self._checked_at < MOVE_CHECK_INTERVAL_S:
+            return
+        self._checked_at = time.monotonic()
+        if self._feed.checkpoint(self._name) != self._saved:
+            raise CheckpointMoved
+
     def save(self, error: str | None = None) -> None:
         if error or self.position != self._saved:
-            self._feed.save_checkpoint(self._name, self.position, self.lease.guard, error=error)
+            self._feed.save_checkpoint(self._name, self.position, self.lease.guard, error=error, expected=self._saved)
             self._saved, self._saved_at = self.position, time.monotonic()
-
-
-def _load_position(feed: EventFeed, name: str) -> int:
-    position = feed.checkpoint(name) if _NAME.fullmatch(name) else None
-    if position is None:
-        raise CommandRefused(f"there is no subscription {name!r}; see `orderwright subscriptions list`")
-    return position

@@ -7,6 +7,9 @@ from typing import Any, Protocol
 
 from orderwright.application.ports.store import RecordedEvent
 
+MAX_LAG_S = 60.0
+MAX_SCHEDULED_LAG_S = 25 * 3600.0  # allows a daily job
+
 Guard = Callable[[Any], None]
 """`Lease.guard`, which fences the transaction that it receives."""
 
@@ -31,13 +34,33 @@ class FeedPage:
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionStatus:
-    """A subscription's progress. `lag` (in positions) and `oldest_unread` include the types that it filters out."""
+    """A subscription's progress. `lag` (in positions) and `oldest_unread` include the types that it filters out.
+
+    `next_position` and `lag_s` are the position and the age of the oldest unread event. `is_scheduled` is true if the
+    latest consumer only caught up, as a scheduled job does.
+    """
 
     name: str
     position: int
     lag: int
     oldest_unread: datetime | None
     error: str | None
+    next_position: int | None
+    lag_s: float
+    is_scheduled: bool
+
+    @property
+    def is_internal(self) -> bool:
+        """Whether it belongs to a shop or a webhook endpoint, which have their own health checks."""
+        return ":" in self.name
+
+    @property
+    def max_lag_s(self) -> float:
+        return MAX_SCHEDULED_LAG_S if self.is_scheduled else MAX_LAG_S
+
+
+class CheckpointMoved(Exception):
+    """An operator has moved the checkpoint since the consumer last read or saved it."""
 
 
 class EventFeed(Protocol):
@@ -59,8 +82,19 @@ class EventFeed(Protocol):
     def checkpoint(self, name: str) -> int | None:
         """Return a subscription's position, or None if it does not exist."""
 
-    def save_checkpoint(self, name: str, position: int, guard: Guard, *, error: str | None = None) -> None:
-        """Store the position and set or clear the handler's error. Raises `LeaseLost`."""
+    def save_checkpoint(
+        self, name: str, position: int, guard: Guard, *, error: str | None = None, expected: int | None = None
+    ) -> None:
+        """Store the position and set or clear the handler's error.
+
+        Raises `LeaseLost`, or `CheckpointMoved` if `expected` is given and is not the stored position.
+        """
+
+    def move_checkpoint(self, name: str, position: int, *, expected: range, actor: str, entry: str) -> bool:
+        """Store the position and an audit entry, and clear the error. Return False unless the old one is `expected`."""
+
+    def set_scheduled(self, name: str, *, is_scheduled: bool) -> None:
+        """Record whether the consumer is a scheduled job."""
 
     def delete_subscription(self, name: str, guard: Guard) -> None:
         """Delete a subscription. Raises `LeaseLost`."""

@@ -100,6 +100,22 @@ groups:
         annotations:
           summary: "The projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
           runbook: docs/operations/runbook.md#orderwrightprojectionlagging
+      - alert: OrderwrightSubscriptionFailing
+        expr: max by (subscription) (orderwright_subscription_failing) == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The handler of the subscription {{ $labels.subscription }} fails on an event"
+          runbook: docs/operations/runbook.md#orderwrightsubscriptionfailing
+      - alert: OrderwrightSubscriptionLagging
+        expr: |
+          max by (subscription) (orderwright_subscription_lag_seconds > orderwright_subscription_max_lag_seconds)
+          unless on (subscription) orderwright_subscription_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The subscription {{ $labels.subscription }} is {{ $value | humanizeDuration }} behind"
+          runbook: docs/operations/runbook.md#orderwrightsubscriptionlagging
       - alert: OrderwrightOutboxDelayed
         expr: max(orderwright_outbox_lag_seconds) > 60
         for: 5m

@@ -17,6 +17,7 @@ from orderwright.application.doctor import (
     pipeline_overview,
     postgres_safety,
     runtime_settings,
+    shop_code,
     stuck_orders,
 )
 from orderwright.application.doctor.findings import Finding
@@ -82,6 +83,7 @@ def health_checks(
             "promises": lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
             "hints": lambda: messaging.incoming_webhooks(runtime.webhooks.inbox().counts()),
             "outgoing webhooks": lambda: messaging.outgoing_webhooks(runtime.outgoing_webhooks.store().statuses()),
+            "subscriptions": lambda: messaging.subscriptions(runtime.open_feed().subscriptions()),
             "shops": lambda: [shop.finding for shop in runtime.queries.shops()],
             "orders": lambda: stuck_orders.examine(
                 storage.store(),
@@ -93,6 +95,7 @@ def health_checks(
             "custom steps": lambda: stuck_orders.check_custom_steps(
                 storage.store(), storage.diagnosis(), settings.custom_steps
             ),
+            shop_code.CHECK: lambda: shop_code.examine(storage.diagnosis().shop_code()),
             "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),
         },
         full_scans={

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.doctor import shop_code
 from orderwright.application.engine.wakeups import WakeUpSender
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
 from orderwright.application.recovery.erasures import start_repeating_erasures
@@ -198,6 +199,7 @@ def _worker_process(
     queues = [queue_of(step) for step in sorted(settings.steps)]
     slow_polling_broker = replace(broker, settings=replace(broker.settings, poll_interval_s=POLL_INTERVAL_S))
     consumer = slow_polling_broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
+    described_code = shop_code.describe(runtime.settings)
     worker = StepWorker(
         store,
         gateways,
@@ -213,6 +215,7 @@ def _worker_process(
         cooperative_services=router.cooperative_services,
         ceilings=fit_to_open_file_limit(router.max_concurrency),
         save_saturation=store.save_saturation,
+        on_registered=lambda owner: store.save_shop_code(owner, described_code),
     )
     if telemetry.metrics:
         telemetry.metrics.export_limits(worker.calls.limits)

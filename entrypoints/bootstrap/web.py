@@ -83,6 +83,7 @@ def pipeline_collector(runtime: Runtime) -> "Collector":
             outages=attention.breakers.outages(),
             attention=attention.counts(),
             projections=projections.status(None),
+            subscriptions=store.open_feed().subscriptions(),
             incoming_webhook_lag_s=store.webhooks.lag_s(),
             webhook_endpoints=store.outgoing_webhooks.statuses(),
             shops=store.shops.health(),

@@ -30,7 +30,7 @@ def export(
     is a command on an order, stock or a dead letter. Its `action` is the event type, and its note is omitted because it
     can name a customer. The kinds `breaker` and `settings` are changes to circuit breakers and live settings, with the
     reason as the operator typed it. The kind `access` is access to personal data, a search by email address, or a
-    change to a user, API token, webhook endpoint or bundle.
+    change to a user, API token, webhook endpoint, subscription or bundle.
 
     The command fails if the projector does not catch up with the event log within `replica_wait_s`.
     """

@@ -1,16 +1,25 @@
-"""`orderwright subscriptions`: list and delete the subscriptions through which Python clients receive events."""
+"""`orderwright subscriptions`: manage the subscriptions through which Python clients receive events."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import asdict
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.entrypoints.cli.arguments import Reason, parse_time_option, required_reason
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.write_commands import DryRun
 
-app = group("subscriptions", "List and delete the event subscriptions of Python programs.")
+if TYPE_CHECKING:
+    from orderwright.application.feed.checkpoint_moves import CheckpointMover
+
+app = group("subscriptions", "Manage the event subscriptions of Python programs.")
 
 COLUMNS = ["name", "position", "lag", "oldest_unread", "consumer", "error"]
+
+Name = Annotated[str, typer.Argument(help="subscription name")]
 
 
 @command(app, "list", data=True)
@@ -29,10 +38,52 @@ def list_subscriptions(cli: Cli) -> None:
     cli.rows(rows, COLUMNS, empty="no subscriptions")
 
 
+@command(app, "skip")
+def skip(
+    cli: Cli,
+    name: Name,
+    position: Annotated[int, typer.Argument(help="position of the event, as shown in the subscription's error", min=1)],
+    reason: Reason,
+    *,
+    dry_run: DryRun = False,
+) -> None:
+    """Skip the event on which a subscription's handler fails. The subscriber can keep running."""
+    from orderwright.application.feed.envelope import from_recorded
+
+    with _mover(cli, reason, dry_run=dry_run) as mover:
+        skipped = from_recorded(mover.skip(name, position))
+    order = f" of order {skipped.order_id}" if skipped.order_id else ""
+    cli.echo(f"{name}: {'would skip' if dry_run else 'skipped'} {skipped.type}{order} at position {position}")
+
+
+@command(app, "rewind")
+def rewind(
+    cli: Cli,
+    name: Name,
+    reason: Reason,
+    *,
+    after: Annotated[
+        int | None, typer.Option(metavar="POSITION", help="repeat the events after this position; 0 repeats all", min=0)
+    ] = None,
+    since: Annotated[
+        str | None, typer.Option(metavar="TIME", help="repeat the events since this date, time or age, such as 2h")
+    ] = None,
+    dry_run: DryRun = False,
+) -> None:
+    """Deliver earlier events to a subscription's handler again. The subscriber can keep running."""
+    target = after if since is None else parse_time_option(cli, since, "--since")
+    if target is None or (after is not None and since is not None):
+        raise Usage("pass either --after POSITION or --since TIME")
+    with _mover(cli, reason, dry_run=dry_run) as mover:
+        old, new = mover.rewind(name, target)
+    verb = "would rewind" if dry_run else "rewound"
+    cli.echo(f"{name}: {verb} from position {old} to {new}; events to repeat: up to {old - new}")
+
+
 @command(app, "delete")
 def delete(
     cli: Cli,
-    name: Annotated[str, typer.Argument(help="subscription name")],
+    name: Name,
     *,
     yes: Annotated[bool, typer.Option("--yes", help="confirm that the subscription should be deleted")] = False,
 ) -> None:
@@ -55,3 +106,18 @@ def delete(
             )
         delete_subscription(runtime.open_feed(), runtime.coordination.leases("cli"), name)
     cli.echo(f"deleted subscription {name}")
+
+
+@contextmanager
+def _mover(cli: Cli, reason: str, *, dry_run: bool) -> Iterator["CheckpointMover"]:
+    from orderwright.application.feed.checkpoint_moves import CheckpointMover
+
+    explanation = required_reason(reason)
+    with cli.runtime() as runtime:
+        yield CheckpointMover(
+            feed=runtime.open_feed(),
+            store=runtime.storage.store(),
+            actor=cli.actor,
+            reason=explanation,
+            dry_run=dry_run,
+        )

@@ -16,6 +16,7 @@ from orderwright.application.breakers.model import Outage, State
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.intake.outbox_interface import Outbox
+from orderwright.application.ports.event_feed import SubscriptionStatus
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
 from orderwright.application.ports.shop_store import ShopHealth
 from orderwright.application.projections.query_interface import ProjectionStatus
@@ -40,6 +41,7 @@ class PipelineState:
     outages: Mapping[str, Outage]
     attention: Mapping[Kind, int]
     projections: Sequence[ProjectionStatus]
+    subscriptions: Sequence[SubscriptionStatus]
     incoming_webhook_lag_s: float
     webhook_endpoints: Sequence[EndpointStatus]
     shops: Sequence[ShopHealth]
@@ -69,6 +71,7 @@ class PipelineCollector(Collector):
             log.warning("cannot read the pipeline metrics", reason=str(error))
         else:
             metrics = [*_orders(state), *_jobs(state), *_breakers(state), *_projections(state), *_webhooks(state)]
+            metrics += _subscriptions(state)
             metrics += _shops(state.shops)
             metrics += _outbox(self._outbox) if self._outbox else []
         return [_gauge("database_up", "Whether the metrics queries succeeded.", "", [(bool(metrics),)]), *metrics]
@@ -119,6 +122,18 @@ def _projections(state: PipelineState) -> Iterator[Metric]:
     yield _gauge("projection_lag_seconds", "Age of the oldest unprocessed event.", "projection", seconds)
     yield _gauge("projection_lag_events", "Distance to the newest event position.", "projection", events)
     yield _gauge("projection_stopped", "Whether an error stopped the projection.", "projection", stopped)
+
+
+def _subscriptions(state: PipelineState) -> Iterator[Metric]:
+    statuses = [status for status in state.subscriptions if not status.is_internal]
+    seconds = [(status.name, status.lag_s) for status in statuses]
+    limits = [(status.name, status.max_lag_s) for status in statuses]
+    events = [(status.name, status.lag) for status in statuses]
+    failing = [(status.name, bool(status.error)) for status in statuses]
+    yield _gauge("subscription_lag_seconds", "Age of the oldest unread event.", "subscription", seconds)
+    yield _gauge("subscription_max_lag_seconds", "The lag that is still normal.", "subscription", limits)
+    yield _gauge("subscription_lag_events", "Distance to the newest event position.", "subscription", events)
+    yield _gauge("subscription_failing", "Whether the handler fails on an event.", "subscription", failing)
 
 
 def _webhooks(state: PipelineState) -> Iterator[Metric]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from orderwright.application.ports.event_feed import EventFilter, FeedPage, Guard, SubscriptionStatus
+from orderwright.application.ports.event_feed import CheckpointMoved, EventFilter, FeedPage, Guard, SubscriptionStatus
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction
@@ -68,10 +68,24 @@ class PostgresEventFeed:
             row = connection.execute(_SQL["checkpoint"], {"name": name}).fetchone()
         return row[0] if row else None
 
-    def save_checkpoint(self, name: str, position: int, guard: Guard, *, error: str | None = None) -> None:
+    def save_checkpoint(
+        self, name: str, position: int, guard: Guard, *, error: str | None = None, expected: int | None = None
+    ) -> None:
+        arguments = {"name": name, "position": position, "error": error, "expected": expected}
         with self._connection() as connection, transaction(connection):
             guard(connection)
-            connection.execute(_SQL["save"], {"name": name, "position": position, "error": error})
+            saved = connection.execute(_SQL["save"], arguments).rowcount
+        if expected is not None and not saved:
+            raise CheckpointMoved
+
+    def move_checkpoint(self, name: str, position: int, *, expected: range, actor: str, entry: str) -> bool:
+        move = {"name": name, "position": position, "start": expected.start, "stop": expected.stop}
+        with self._connection() as connection:
+            return connection.execute(_SQL["move"], {**move, "actor": actor, "entry": entry}).rowcount > 0
+
+    def set_scheduled(self, name: str, *, is_scheduled: bool) -> None:
+        with self._connection() as connection:
+            connection.execute(_SQL["set_scheduled"], {"name": name, "is_scheduled": is_scheduled})
 
     def delete_subscription(self, name: str, guard: Guard) -> None:
         with self._connection() as connection, transaction(connection):

@@ -51,6 +51,10 @@ class HealthQueries:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes")]
 
+    def shop_code(self) -> list[tuple[str, dict[str, str]]]:
+        """Return the name of each running worker, and the description of its custom steps and business rules."""
+        return [(name, described) for name, described in self._rows("shop_code")]
+
     def saturated_services(self) -> list[port.SaturatedService]:
         """Return the external services that running workers report as being at their concurrency limit."""
         return [port.SaturatedService(*row) for row in self._rows("saturated_services")]

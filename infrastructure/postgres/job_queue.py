@@ -105,6 +105,10 @@ class PostgresJobQueue:
         lock = self._liveness_locks.get(holder.id)
         return lock is not None and lock.renew(lease)
 
+    def save_shop_code(self, holder: LeaseOwner, described: dict[str, str]) -> None:
+        """Store the description of this worker's custom steps and business rules."""
+        self._database.execute(_SQL["save_shop_code"], {"holder": holder.id, "described": Jsonb(described)})
+
     def save_saturation(self, holder: LeaseOwner, services: Sequence[SaturatedService]) -> None:
         """Replace this worker's report of the services that are at their concurrency limit."""
         document = Jsonb([service._asdict() for service in services])

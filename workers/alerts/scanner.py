@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.logs import printable
-from orderwright.application.doctor import Checks, examine
+from orderwright.application.doctor import Checks, examine, shop_code
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.shops import shop_status
 from orderwright.domain.errors import StoreUnavailable
@@ -27,11 +27,12 @@ ALERTING_WARNINGS = frozenset(
         "orphans",
         "parcels under way",
         "planning",
+        shop_code.CHECK,
     }
 )
 """Other warnings are configuration advice and raise no alert."""
-ALERTING_PREFIXES = ("breaker ", "projection ", shop_status.CHECK_PREFIX)
-"""Prefixes of the checks that exist once per service, read model or shop."""
+ALERTING_PREFIXES = ("breaker ", "projection ", "subscription ", shop_status.CHECK_PREFIX)
+"""Prefixes of the checks that exist once per service, read model, subscription or shop."""
 PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
 """If one of these fails, the remaining checks are skipped."""
 

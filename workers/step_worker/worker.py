@@ -57,7 +57,7 @@ class StepWorker:
     """A worker that executes jobs until it is stopped and has drained.
 
     `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services`,
-    `ceilings` and `encrypt_note`, see `CallDispatcher`.
+    `ceilings` and `encrypt_note`, see `CallDispatcher`. `on_registered` is called once for each new lease.
     """
 
     def __init__(  # noqa: PLR0913 - the keyword arguments are optional
@@ -77,6 +77,7 @@ class StepWorker:
         ceilings: Mapping[str, int] | None = None,
         save_saturation: SaveSaturation = lambda _owner, _services: None,
         encrypt_note: NoteEncryptor | None = None,
+        on_registered: Callable[[LeaseOwner], None] = lambda _owner: None,
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
@@ -116,6 +117,8 @@ class StepWorker:
         )
         self.loop = WorkerLoop(deps, settings)
         self._saturation = SaturationReporter(self.calls.saturated, save_saturation)
+        self._on_registered = on_registered
+        self._reported_owner: LeaseOwner | None = None
         self._settings = settings
         self._latest_settings = settings
         self._result: Future[bool] = Future()
@@ -202,6 +205,7 @@ class StepWorker:
                 self._apply_settings()
                 self.loop.run_once(timeout_s=self._mailbox_timeout_s())
                 self.calls.local_delay_s = self.loop.busy_s
+                self._report_registration()
                 self._saturation.poll(self.lease.current, time.monotonic())
                 self._heartbeat.beat(reached=self.lease.current_epoch() is not None)
                 backoff.reset()
@@ -211,6 +215,12 @@ class StepWorker:
                 log.warning("store unavailable", reason=error.reason, failures=backoff.failures)
                 self._stop.wait(pause_s)
         return self._drain()
+
+    def _report_registration(self) -> None:
+        owner = self.lease.current
+        if owner != self._reported_owner:
+            self._on_registered(owner)
+            self._reported_owner = owner
 
     def _apply_settings(self) -> None:
         """Apply pending settings between iterations, so that each iteration uses a single version."""

@@ -18,13 +18,29 @@ INSERT INTO subscriptions (name, position) VALUES (%(name)s, %(position)s) ON CO
 SELECT position FROM subscriptions WHERE name = %(name)s
 
 -- name: save
-UPDATE subscriptions SET position = %(position)s, error = %(error)s WHERE name = %(name)s
+UPDATE subscriptions SET position = %(position)s, error = %(error)s
+WHERE name = %(name)s AND position = coalesce(%(expected)s::bigint, position)
+
+-- name: move
+WITH moved AS (
+    UPDATE subscriptions SET position = %(position)s, error = NULL
+    WHERE name = %(name)s AND position >= %(start)s AND position < %(stop)s
+    RETURNING name
+)
+INSERT INTO web_openings (who, what) SELECT %(actor)s, %(entry)s FROM moved
+
+-- name: set_scheduled
+UPDATE subscriptions SET is_scheduled = %(is_scheduled)s WHERE name = %(name)s AND is_scheduled <> %(is_scheduled)s
 
 -- name: delete
 DELETE FROM subscriptions WHERE name = %(name)s
 
 -- name: list
 SELECT s.name, s.position, greatest((SELECT max(e.position) FROM events e) - s.position, 0),
-    (SELECT e.recorded_at FROM events e WHERE e.position > s.position ORDER BY e.position LIMIT 1), s.error
+    n.recorded_at, s.error, n.position,
+    greatest(extract(epoch FROM clock_timestamp() - n.recorded_at), 0)::double precision, s.is_scheduled
 FROM subscriptions s
+LEFT JOIN LATERAL (
+    SELECT e.position, e.recorded_at FROM events e WHERE e.position > s.position ORDER BY e.position LIMIT 1
+) AS n ON true
 ORDER BY s.name

@@ -192,6 +192,11 @@ FROM holders h,
     jsonb_to_recordset(h.saturated_services) AS s(service text, "limit" integer, wait_s double precision, cause text)
 WHERE h.expires_at > clock_timestamp()
 
+-- name: shop_code
+SELECT h.name, h.shop_code FROM holders h
+WHERE h.expires_at > clock_timestamp() AND h.shop_code IS NOT NULL
+ORDER BY h.name
+
 -- name: processes
 SELECT h.name FROM holders h WHERE h.expires_at > clock_timestamp() ORDER BY h.name
 

@@ -209,6 +209,9 @@ WHERE r.holder = %(holder)s AND r.state = 'running'
           AS h(order_id, step, part, ordinal, epoch)
       WHERE (h.order_id, h.step, h.part, h.ordinal, h.epoch) = (r.order_id, r.step, r.part, r.ordinal, r.epoch))
 
+-- name: save_shop_code
+UPDATE holders SET shop_code = %(described)s WHERE id = %(holder)s
+
 -- name: save_saturation
 UPDATE holders SET saturated_services = %(services)s WHERE id = %(holder)s
 

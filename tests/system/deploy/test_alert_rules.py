@@ -13,6 +13,7 @@ DELAYED = {'oldest_due_job_age_seconds{step="label",service="carrier"}': 400}
 FAILING = {'calls_total{service="carrier",outcome="unknown"}': "0+10"}
 OPEN = {'breaker_state{service="carrier",state="open"}': 1, 'breaker_state{service="carrier",state="closed"}': 0}
 LAGGING = {'projection_lag_seconds{projection="attention"}': 90}
+UNREAD = {'subscription_lag_seconds{subscription="erp"}': 90, 'subscription_max_lag_seconds{subscription="erp"}': 60}
 UNDELIVERED = {'outgoing_webhook_lag_seconds{endpoint_id="1"}': 900}
 SHOP_DOWN = {'shop_lag_seconds{shop="main"}': 900, 'shop_failing{shop="main"}': 1}
 # The series that differ from a healthy pipeline, and the only alert that fires. "_" is a missing sample.
@@ -33,6 +34,9 @@ SCENARIOS = [
     ({'attention_items{kind="dispute"}': 1}, "OrdersNeedAttention"),
     (LAGGING, "ProjectionLagging"),
     ({**LAGGING, 'projection_stopped{projection="attention"}': 1}, "ProjectionStopped"),
+    (UNREAD, "SubscriptionLagging"),
+    ({**UNREAD, 'subscription_max_lag_seconds{subscription="erp"}': 90_000}, None),
+    ({**UNREAD, 'subscription_failing{subscription="erp"}': 1}, "SubscriptionFailing"),
     ({"outbox_up": 1, "outbox_lag_seconds": 1}, None),
     ({"outbox_up": 1, "outbox_lag_seconds": 90}, "OutboxDelayed"),
     ({"outbox_up": 0}, "OutboxUnreadable"),

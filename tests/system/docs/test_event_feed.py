@@ -31,7 +31,7 @@ def submit(order_id):
 def run_section(program, title):
     results = [program.call(*shlex.split(line)[1:]) for line in PAGE.shell_blocks_under(title)[0].splitlines()]
     assert {result.code for result in results} == {0}, results
-    return [result.out for result in results]
+    return [result.out or result.err for result in results]
 
 
 def test_printed_events_have_the_shops_ids_and_no_secrets(program):
@@ -58,6 +58,18 @@ def test_the_example_subscriber_runs_and_ignores_a_replay(program, tmp_path):
     listed, _ = run_section(program, "Manage subscriptions")
     assert listed.splitlines()[1].split()[:3] == ["announce", "2", "0"]
     assert program.call("subscriptions", "list", "--json").json() == []
+
+
+def test_a_skipped_event_is_delivered_after_a_rewind(program):
+    with Subscription.connect("announce", start="beginning") as subscription:
+        with pytest.raises(ZeroDivisionError):
+            subscription.catch_up(lambda _: 1 / 0)
+        assert run_section(program, "Skip or repeat events") == [
+            "announce: skipped OrderPlaced of order #1001 at position 1\n",
+            "announce: would rewind from position 1 to 0; events to repeat: up to 1\n",
+            "announce: rewound from position 1 to 0; events to repeat: up to 1\n",
+        ]
+        assert subscription.catch_up(print) == 1
 
 
 def test_follow_prints_new_events_and_exits_on_ctrl_c(program):

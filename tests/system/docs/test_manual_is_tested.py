@@ -28,7 +28,7 @@ TESTED = {
     "docs/how-to/custom-integrations.md": (2, "system/docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (6, "system/docs/test_development_server.py", "system/docs/test_back_office.py"),
     "docs/how-to/email.md": (1, "system/docs/test_providers.py", "unit/infrastructure/gateways/mail/test_rendering.py"),
-    "docs/how-to/event-feed.md": (10, "system/docs/test_event_feed.py", "system/installed/test_projection_tutorial.py"),
+    "docs/how-to/event-feed.md": (11, "system/docs/test_event_feed.py", "system/installed/test_projection_tutorial.py"),
     "docs/how-to/external-services.md": (2, "system/docs/test_incoming_webhooks.py"),
     "docs/how-to/http-api.md": (2, "system/docs/test_development_server.py", "system/docs/test_type_checks.py"),
     "docs/how-to/import-shop-exports.md": (1, "system/docs/test_shop_examples.py"),

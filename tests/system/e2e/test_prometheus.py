@@ -37,8 +37,9 @@ def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulato
     }
     program.call("stock", "receive", "MAIN", "TEA", "100", "--delivery", "D-1")
     assert program.call("webhooks", "add", f"http://127.0.0.1:{unused_port}/", "--event", "order.*").code == 0
-    with psycopg.connect(database) as connection:  # a connected shop whose lag stays below the alert's threshold
+    with psycopg.connect(database) as connection:  # a shop and a subscription that lag too little for an alert
         connection.execute("INSERT INTO shops VALUES ('main', now(), now(), now(), now())")
+        connection.execute("INSERT INTO subscriptions (name, position, is_scheduled) VALUES ('erp', 0, true)")
     rules = {"groups": [{"name": "without delays", "rules": [{**rule, "for": "0s"} for rule in RULES]}]}
     with ExitStack() as stack:
         prometheus = stack.enter_context(running_prometheus(tmp_path, [web_port, *ports], rules))
@@ -58,6 +59,7 @@ def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulato
         expect("sum by (step) (orderwright_jobs{step='label'})", {"label": ORDERS}, "step")
         expect("group by (service) (orderwright_oldest_due_job_age_seconds > 0)", {"carrier": 1}, "service")
         expect("group(orderwright_outgoing_webhook_lag_seconds > 0)", {"": 1})  # no sender is running
+        expect("group by (subscription) (orderwright_subscription_lag_seconds > 0)", {"erp": 1}, "subscription")
         for query in DASHBOARD_QUERIES:
             expect(f"group({query})", {"": 1})
         for selector in set(SELECTOR.findall(" ".join([*DASHBOARD_QUERIES, *(rule["expr"] for rule in RULES)]))):

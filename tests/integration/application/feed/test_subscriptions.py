@@ -9,6 +9,7 @@ import psycopg
 import pytest
 
 from orderwright import CommandRefused, Subscription, Transient
+from orderwright.application.feed.checkpoint_moves import CheckpointMover
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -38,6 +39,11 @@ def subscription(store, database, tmp_path, monkeypatch):
     with Subscription.connect("test") as subscription:
         append(store, "ABC")
         yield subscription
+
+
+@pytest.fixture
+def mover(store):
+    return CheckpointMover(feed=store.open_feed(), store=store, actor="operator", reason="test")
 
 
 def append(store, orders):
@@ -96,6 +102,50 @@ def test_run_retries_the_failed_event_before_later_ones(subscription, caplog):
         await_that(lambda: "C" in seen)
     assert seen == list("ABBC")
     assert "ConnectionError: receiver is down" in caplog.text
+
+
+def test_a_running_consumer_follows_a_skip_during_its_backoff_and_a_rewind_while_idle(subscription, mover, monkeypatch):
+    monkeypatch.setattr("orderwright.application.feed.subscriptions.MOVE_CHECK_INTERVAL_S", 0)
+    monkeypatch.setattr("orderwright.application.feed.subscriptions.Backoff.next_delay", lambda _: 600)
+    seen = []
+    with running(subscription, lambda envelope: seen.append({"A": "A", "C": "C"}[envelope.order_id])):
+        await_that(lambda: mover.feed.subscriptions()[0].error)
+        mover.skip("test", 2)
+        await_that(lambda: mover.feed.checkpoint("test") == 3)
+        mover.rewind("test", 2)
+        await_that(lambda: seen == list("ACC"))
+
+
+def test_a_consumer_does_not_overwrite_a_rewind_that_happens_during_an_event(subscription, mover, store):
+    assert unread() == "ABC"
+    append(store, "D")
+    seen = []
+
+    def handle(envelope):
+        if not seen:
+            mover.rewind("test", 1)
+        seen.append(envelope.order_id)
+
+    assert subscription.catch_up(handle) == 4
+    assert seen == list("DBCD")
+
+
+@pytest.mark.usefixtures("subscription")
+def test_a_rewind_to_a_time_repeats_only_the_events_since_then(mover, store):
+    since = store.now()
+    append(store, "DE")
+    assert unread() == "ABCDE"
+    mover.rewind("test", since)
+    assert unread() == "DE"
+
+
+@pytest.mark.usefixtures("subscription")
+def test_a_skip_does_not_move_back_a_consumer_that_has_just_recovered(mover, store, monkeypatch):
+    read_all = store.read_all
+    monkeypatch.setattr(store, "read_all", lambda **options: unread() and read_all(**options))
+    with pytest.raises(CommandRefused, match="moved in the meantime"):
+        mover.skip("test", 1)
+    assert unread() == ""
 
 
 def test_stopping_within_a_page_leaves_the_rest_unread(subscription):

@@ -47,7 +47,7 @@ GROUPS = {
     "health": {"live", "ready"},
     "leases": {"list"},
     "shops": {"check", "sync", "disconnect"},
-    "subscriptions": {"list", "delete"},
+    "subscriptions": {"list", "skip", "rewind", "delete"},
     "settings": {"get", "set", "unset", "rollback", "restore", "history", "diff", "watch"},
     "broker": {"check", "definitions", "setup"},
     "projections": {"status", "partition", "wait", "diff", "switch", "rollback", "drop"},

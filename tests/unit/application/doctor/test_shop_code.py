@@ -1,0 +1,57 @@
+"""Test which differences between the steps and rules of two workers `doctor` reports."""
+
+import sys
+
+import pytest
+
+from orderwright.application.doctor import shop_code
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.workers.alerts.scanner import select_alerts
+
+MODULE = """
+from orderwright import CustomStep
+
+def is_large(order):
+    return len(order.lines) > 5
+
+def hold(order):
+    return None
+
+erp = CustomStep("erp", before="allocate", when=is_large, run="http://127.0.0.1/secret")
+"""
+SETTINGS = {"custom_steps": ["compared_code:erp"], "hold_rule": "compared_code:hold"}
+
+
+@pytest.fixture
+def compare(tmp_path, monkeypatch):
+    def worker(name, source, settings):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "compared_code.py").write_text(source)
+        monkeypatch.syspath_prepend(tmp_path / name)
+        described = shop_code.describe(Settings.model_validate(settings))
+        del sys.modules["compared_code"]
+        return name, described
+
+    return lambda source, changes: list(
+        shop_code.examine([worker("w1", MODULE, SETTINGS), worker("w2", source, SETTINGS | changes)])
+    )
+
+
+def test_the_same_code_in_another_directory_is_no_difference(compare):
+    assert [finding.state for finding in compare(MODULE, {})] == ["ok"]
+
+
+@pytest.mark.parametrize(
+    ("source", "changes", "setting"),
+    [
+        pytest.param(MODULE, {"custom_steps": []}, "custom_steps", id="missing step"),
+        pytest.param(MODULE.replace("> 5", "> 6"), {}, "custom_steps", id="other condition"),
+        pytest.param(MODULE.replace("allocate", "close"), {}, "custom_steps", id="other point"),
+        pytest.param(MODULE.replace("None", "'check'"), {}, "hold_rule", id="edited rule"),
+        pytest.param(MODULE, {"warehouse_rule": "compared_code:hold"}, "warehouse_rule", id="added rule"),
+    ],
+)
+def test_a_difference_raises_an_alert_that_names_its_setting(compare, source, changes, setting):
+    [alert] = select_alerts(compare(source, changes)).values()
+    assert alert.why.startswith(f"the workers differ: {setting} is ")
+    assert "secret" not in alert.why
