@@ -12,9 +12,9 @@ from datetime import datetime
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-import structlog
 from msgspec import Struct
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.providers import Provider
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from orderwright.application.ports.alerts import AlertMailer
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 
-log = structlog.get_logger()
+log = get_logger()
 
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
 

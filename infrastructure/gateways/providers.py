@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.loopback import is_loopback_url
 from orderwright.application.ports import incoming_webhooks
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
@@ -22,7 +21,7 @@ from orderwright.infrastructure.gateways.provider import (
 )
 from orderwright.infrastructure.gateways.stripe.provider import STRIPE
 
-log = structlog.get_logger()
+log = get_logger()
 
 PROVIDERS: tuple[ProviderDescription, ...] = (
     STRIPE,
