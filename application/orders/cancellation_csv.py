@@ -5,12 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orderwright.application.files.csv_cells import (
-    QUANTITY_HEADERS,
-    TOTAL,
-    parse_id,
-    parse_units,
-)
+from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table, normalize_header
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason

@@ -20,14 +20,9 @@ from pydantic import SecretStr, ValidationError
 
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
-from orderwright.application.settings.shipping_settings import (
-    token_setting,
-)
+from orderwright.application.settings.shipping_settings import token_setting
 from orderwright.application.settings.shop_settings import SHOP_SECRETS
-from orderwright.application.settings.startup_settings import (
-    ALIASES,
-    Settings,
-)
+from orderwright.application.settings.startup_settings import ALIASES, Settings
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 

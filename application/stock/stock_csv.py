@@ -7,12 +7,7 @@ from pathlib import Path
 from textwrap import dedent
 from typing import NamedTuple
 
-from orderwright.application.files.csv_cells import (
-    QUANTITY_HEADERS,
-    TOTAL,
-    parse_id,
-    parse_units,
-)
+from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
 from orderwright.application.files.text_files import MemoryFile, TextLines
 from orderwright.domain.errors import CommandRefused

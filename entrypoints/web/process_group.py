@@ -14,6 +14,7 @@ from orderwright.entrypoints.supervisor import Child, Supervisor
 from orderwright.entrypoints.web.web_process import WebProcess
 
 log = structlog.get_logger()
+
 STARTUP_KEY_VARIABLE = "ORDERWRIGHT_INHERITED_STARTUP_KEY"
 EXIT_S = 3.0  # for a child to exit after its requests have finished
 

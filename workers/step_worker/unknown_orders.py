@@ -16,6 +16,7 @@ from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 
 log = structlog.get_logger()
+
 MAX_PENDING_CHECKS = 100
 POLL_INTERVAL_S = 0.5
 
