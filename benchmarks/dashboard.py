@@ -114,7 +114,7 @@ ORDER BY 1, 2""",
     """
 INSERT INTO attention_items_v1
 SELECT 'W-' || lpad(copies.n::text, 8, '0'), i.key, i.kind, i.tag, i.problem, i.action, i.command, i.amount, i.currency,
-    copies.placed_at, copies.placed_position, i.actions
+    copies.placed_at, copies.placed_position, i.actions, i.parts
 FROM copies JOIN attention_items_v1 i ON i.order_id = copies.template_id""",
     "VACUUM ANALYZE attention_items_v1",
     "TRUNCATE pipeline_counts_v1, order_rates_v1",

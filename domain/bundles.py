@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, RefusalCode
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.values import OrderLine, Units, add_units, by_line, spread, subtract_units
 
@@ -170,7 +170,11 @@ def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice:
 
 
 def require_within(
-    bundles: Sequence[BundleLine], lines: Iterable[tuple[int, int]], limit: Counter[int], action: str
+    bundles: Sequence[BundleLine],
+    lines: Iterable[tuple[int, int]],
+    limit: Counter[int],
+    action: str,
+    code: RefusalCode | None = None,
 ) -> None:
     """Refuse a (line, quantity) pair with more bundles than `limit` has. `action` describes `limit` in the error."""
     requested = dict(lines)
@@ -180,7 +184,7 @@ def require_within(
             parts = ", ".join(str(number) for number in bundle.numbers() if limit[number])
             hint = f"; the components that are left have the lines {parts}" if parts and not whole else ""
             problem = f"line {bundle.line.number} has {whole} complete bundle(s) {action}{hint}"
-            raise CommandRefused(problem, field="lines")
+            raise CommandRefused(problem, field="lines", code=code)
 
 
 def _split_per_bundle(total: int, count: int, weights: Sequence[int]) -> list[int]:

@@ -1,6 +1,35 @@
 """The exceptions of Orderwright. The class of an exception determines whether a worker retries the failed job."""
 
 from dataclasses import dataclass
+from typing import Literal
+
+from orderwright.domain.text import Text, values_of
+
+RefusalCode = Literal[
+    "invalid_request",
+    "not_found",
+    "order_conflict",
+    "idempotency_key_reused",
+    "order_changed",
+    "order_closed",
+    "too_late",
+    "operation_pending",
+    "personal_data_erased",
+    "not_cancellable",
+    "payment_required",
+    "not_refundable",
+    "payment_disputed",
+    "earlier_refund",
+    "not_returnable",
+    "return_window_ended",
+    "return_already_settled",
+    "parcel_required",
+    "tracking_required",
+    "correction_required",
+    "insufficient_stock",
+    "confirmation_required",
+]
+"""The public codes of docs/reference/refusal-codes.md. Never rename one or change its meaning."""
 
 
 class OrderwrightError(Exception):
@@ -8,19 +37,33 @@ class OrderwrightError(Exception):
 
 
 class CommandRefused(OrderwrightError):
-    """A business rule rejected the command. Retrying it unchanged does not help.
+    """A business rule rejected the command. Retrying it unchanged does not help while the cause remains.
 
-    `reason` explains the rejection. `field` names the invalid input, if there is one.
+    `reason` explains the rejection, and `values` are the SKUs, amounts and times in it. `field` names the invalid input,
+    if there is one. `code` is a stable name of the cause, such as `not_refundable`, or None if the cause has none.
     """
 
-    def __init__(self, reason: str, *, field: str | None = None) -> None:
-        self.reason = reason
+    code: str | None = None
+
+    def __init__(self, reason: str, *, field: str | None = None, code: RefusalCode | None = None) -> None:
+        self.code = code or self.code
+        self.reason = str(reason)
         self.field = field
-        super().__init__(f"{field}: {reason}" if field else reason)
+        self.values = values_of(reason)
+        self._text = reason
+        super().__init__(f"{field}: {reason}" if field else self.reason)
+
+
+def reason_text(error: CommandRefused, *, with_field: bool = False) -> str:
+    """Return the reason as a `Text`. The public attribute `reason` is a plain string."""
+    prefix = f"{error.field}: " if with_field and error.field else ""
+    return Text(prefix, error._text)  # noqa: SLF001
 
 
 class NotFound(CommandRefused):
     """The order, parcel or other object does not exist."""
+
+    code = "not_found"
 
 
 class PermissionDenied(OrderwrightError):

@@ -21,4 +21,13 @@ class TimelineEvent(Event, frozen=True):
 
     def summary(self) -> str:
         """Return a one-line description without personal data: no names, addresses, notes, tokens or user names."""
-        raise NotImplementedError(f"{type(self).__name__} must define summary()")
+        return str(self._summary())
+
+    def _summary(self) -> str:
+        """Return the description, as a `Text` if it has a SKU, an amount or a time."""
+        raise NotImplementedError(f"{type(self).__name__} must define _summary()")
+
+
+def summary_text(event: TimelineEvent) -> str:
+    """Return the event's summary with its values. The public `summary` method returns a plain string."""
+    return event._summary()  # noqa: SLF001

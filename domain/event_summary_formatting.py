@@ -1,15 +1,16 @@
 """Formatting helpers for the one-line event descriptions in an order's timeline."""
 
 from collections.abc import Iterable
-from datetime import UTC, datetime
+from datetime import datetime
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.streams import split_fulfillment_id
+from orderwright.domain.text import Text, join, product
 from orderwright.domain.values import Units
 
 
 def format_time(at: datetime) -> str:
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+    return str(Text(at))
 
 
 def format_count(number: int, noun: str) -> str:
@@ -17,7 +18,7 @@ def format_count(number: int, noun: str) -> str:
 
 
 def format_units(units: Iterable[Units]) -> str:
-    return ", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in units) or "nothing"
+    return join(", ", (product(decode_id(item.sku), item.quantity) for item in units)) or "nothing"
 
 
 def format_parcel(fulfillment_id: str) -> str:

@@ -4,7 +4,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.values import Address, Money, Units, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Address, Money, Units
 
 LabelMediaType = Literal["application/pdf", "image/png", "image/svg+xml", "application/zpl"]
 Size = tuple[float, float, float]
@@ -95,7 +96,7 @@ class LabelDocument(Struct, frozen=True, kw_only=True):
 
 def describe_cost(cost: Money) -> str:
     """Return a label's cost for the timeline. Zero means that the carrier gave no price."""
-    return f"costs {format_money(cost)}" if cost.amount else "cost unknown"
+    return Text("costs ", cost) if cost.amount else "cost unknown"
 
 
 def needs_customs(origin: Address, destination: Address) -> bool:

@@ -31,6 +31,7 @@ pytest_plugins = [
     "tests.kit.plugins.caches",
     "tests.kit.plugins.retries",
     "tests.kit.plugins.seeds",
+    "tests.kit.plugins.text_values",
     "tests.kit.plugins.tiers",
     "tests.kit.servers.simulator",
     "tests.kit.servers.stripe",

@@ -18,6 +18,7 @@ from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.shipping import CustomsEntry
+from orderwright.domain.text import TextValue, values_of
 from orderwright.domain.values import Address
 
 
@@ -53,6 +54,7 @@ class CommandResponse(Struct, frozen=True, kw_only=True):
     awaited: tuple[str, ...]
     reason: str | None
     notice: str = ""
+    values: tuple[TextValue, ...] = ()
 
     def to_result(self) -> CommandResult:
         values = structs.asdict(self)
@@ -106,7 +108,8 @@ def command_operation(kind: type[Command], path: str, scope: Scope) -> Operation
             events=result.events,
             awaited=result.awaited,
             reason=result.refusal.reason if result.refusal else None,
-            notice=result.notice,
+            notice=str(result.notice),
+            values=values_of(result.notice),
         )
 
     signature = inspect.signature(execute)

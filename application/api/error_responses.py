@@ -3,11 +3,13 @@
 from http import HTTPStatus
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from orderwright.application.api.submission import OrderConflict
 from orderwright.application.commands.result import KeyConflict, OrderChanged
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain import errors
+from orderwright.domain.text import TextValue
 
 MEDIA_TYPE = "application/problem+json"
 TYPE_PREFIX = "urn:orderwright:problem:"
@@ -28,13 +30,15 @@ _TYPES: dict[str, tuple[type[errors.OrderwrightError], int]] = {  # subclasses c
 
 
 class Problem(Struct, frozen=True, kw_only=True):
-    """An error (RFC 9457). Branch on `type` and `status`; the wording of `detail` may change."""
+    """An error (RFC 9457). Branch on `code`, `type` and `status`; the wording of `detail` may change."""
 
     type: str = "about:blank"
     title: str
     status: int
     detail: str
     errors: tuple[FieldError, ...] = ()
+    code: str | None = None
+    values: tuple[TextValue, ...] = ()
 
 
 def http_problem(status: int, detail: str) -> Problem:
@@ -54,11 +58,22 @@ def to_problem(error: Exception) -> Problem | None:
     elif isinstance(error, errors.CommandRefused) and error.field:
         fields = (FieldError(field=error.field, reason=error.reason),)
     title = name.replace("-", " ").capitalize()
-    return Problem(type=TYPE_PREFIX + name, title=title, status=status, detail=str(error), errors=fields)
+    problem = Problem(type=TYPE_PREFIX + name, title=title, status=status, detail=str(error), errors=fields)
+    if isinstance(error, errors.CommandRefused):
+        return replace(problem, code=error.code, values=error.values)
+    return problem
 
 
 def to_error(problem: Problem) -> errors.OrderwrightError:
     """Convert an error response to the exception that a client connected directly to the database would get."""
+    error = _exception(problem)
+    if isinstance(error, errors.CommandRefused):
+        error.code = problem.code or error.code  # a server of an earlier release sends no code
+        error.values = problem.values
+    return error
+
+
+def _exception(problem: Problem) -> errors.OrderwrightError:
     name = problem.type.removeprefix(TYPE_PREFIX)
     kind = _TYPES[name][0] if name in _TYPES else _class_for_status(problem.status)
     if issubclass(kind, Refusal):

@@ -19,6 +19,8 @@ MAX_REQUEST_BYTES = MAX_BYTES + 1_024  # the largest order also fits in a batch
 class OrderConflict(Refusal):
     """An order with this ID but different content already exists."""
 
+    code = "order_conflict"
+
 
 class SubmitResult(Struct, frozen=True, kw_only=True):
     """The outcome for one order. `conflict` means that an order with this ID but different content exists."""

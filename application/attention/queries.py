@@ -4,7 +4,7 @@ The list covers failed jobs, rejected messages, stalled orders, tripped circuit 
 requested stock counts and order-specific problems such as payment disputes.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -22,13 +22,15 @@ from orderwright.application.projections.query_interface import AttentionRow, Pr
 from orderwright.application.queries.display_formatting import describe_service, describe_step
 from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_count, format_time
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Condition, Kind
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.stock.attention import unknown_sku_item
+from orderwright.domain.stored_text import possible_skus, stored_text
 from orderwright.domain.streams import order_stream, warehouse_and_sku
+from orderwright.domain.text import Text, product
 from orderwright.domain.values import Money
 
 MAX_LAG_S = 30.0
@@ -74,6 +76,7 @@ class AttentionQuery:
     suppliers: Mapping[str, str]  # by SKU, a warehouse without tracked stock that supplies it
     store: EventReader
     is_erased: Callable[[str], bool]  # takes the owner of an order's personal data
+    known_skus: Callable[[Iterable[str]], Iterable[str]]  # returns those that the product catalog has
     payment_url: str = ""
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
@@ -90,7 +93,7 @@ class AttentionQuery:
         lists_services = not after and kind in {None, Kind.BREAKER}
         breakers = [*self._breaker_items(), *self._outage_items()] if lists_services else []
         completed = [self._with_payment_link(self._with_possible_actions(row)) for row in rows[:limit]]
-        items = [*breakers, *(_item(row, stall, self.suppliers) for row in completed)]
+        items = [*breakers, *(_item(row, stall, self.suppliers) for row in self._with_stored_values(completed))]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
 
     def counts(self) -> dict[Kind, int]:
@@ -125,13 +128,21 @@ class AttentionQuery:
         show = Action(ActionName.SHOW_ORDER, row.order_id)  # the projector has yet to remove the row
         return row._replace(action="Check whether it is resolved.", actions=(show,), command=show.command)
 
+    def _with_stored_values(self, rows: list[AttentionRow]) -> list[AttentionRow]:
+        """Restore the values of the sentences that the shop connector has stored."""
+        candidates = {sku for row in rows if row.kind == Kind.SHOP_SYNC for sku in possible_skus(row.problem)}
+        skus = list(self.known_skus(candidates)) if candidates else []
+        return [
+            row._replace(problem=stored_text(row.problem, skus)) if row.kind == Kind.SHOP_SYNC else row for row in rows
+        ]
+
     def _with_payment_link(self, row: AttentionRow) -> AttentionRow:
         """Add the link that staff can send to a customer. It depends on a setting, so the row does not store it."""
         due = next((action.amount for action in row.actions if action.when is Condition.PAID_ELSEWHERE), None)
         if due is None or not self.payment_url:
             return row
         link = payment_link(self.payment_url, row.order_id, due)
-        return row._replace(action=f"{row.action} The customer can pay at {link}")
+        return row._replace(action=Text(row.action, f" The customer can pay at {link}"))
 
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
@@ -140,18 +151,17 @@ class AttentionQuery:
         for name, outage in self.breakers.outages().items():
             service = _service_name(name)
             show = Action(ActionName.SHOW_ORDER, outage.order_id)
-            since = format_time(outage.since)
             waiting = f"{outage.error}; {format_count(outage.jobs, 'job')} waiting"
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,
-                problem=f"All calls to {service} have failed since {since}: {waiting}",
-                action=f"Check {service} and this order; the workers retry automatically.",
+                problem=Text(f"All calls to {service} have failed since ", outage.since, f": {waiting}"),
+                action=f"Check {service} and this order; Orderwright retries automatically.",
                 actions=(show,),
                 command=show.command,
                 since=outage.since,
                 order_id=decode_id(outage.order_id),
-                detail=f"closed, but all calls have failed since {since}: {waiting}",
+                detail=Text("closed, but all calls have failed since ", outage.since, f": {waiting}"),
             )
 
     def _breaker_items(self) -> Iterator[AttentionItem]:
@@ -172,7 +182,7 @@ class AttentionQuery:
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,
-                problem=f"The {name} breaker is {state}",
+                problem=Text(f"The {name} breaker is ", state),
                 action=advice,
                 actions=(action,),
                 command=action.command,
@@ -188,11 +198,11 @@ def _service_name(dependency: str) -> str:
 def _describe(breaker: BreakerView, operator: str) -> str:
     """Describe a breaker's state, who set it and why, and how many jobs it blocks."""
     state = f"{'forced ' if breaker.forced else ''}{breaker.state.value.replace('_', '-')}"
-    since = f" since {format_time(breaker.since)}" if breaker.since else ""
-    until = f" until {format_time(breaker.forced_until)}" if breaker.forced_until else ""
+    since = Text(" since ", breaker.since) if breaker.since else ""
+    until = Text(" until ", breaker.forced_until) if breaker.forced_until else ""
     by = f" by {operator}" if operator else ""
     waiting = "" if breaker.dependency.startswith("shop:") else f"; {breaker.waiting} jobs waiting"  # a shop has none
-    return f"{state}{since}{until}{by}: {breaker.why}{waiting}"
+    return Text(state, since, until, f"{by}: {breaker.why}{waiting}")
 
 
 def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
@@ -220,7 +230,9 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
     elif kind is Kind.STOCK_CHECK and not row.order_id:  # a count that a transfer requested
         warehouse, sku = warehouse_and_sku(row.subject)
         delivery = row.problem  # for this kind, the query returns the delivery ID in that column
-        problem = f"The stock of {decode_id(sku)} at {warehouse} may be too high after transfer {delivery}"
+        problem = Text(
+            "The stock of ", product(decode_id(sku)), f" at {warehouse} may be too high after transfer {delivery}"
+        )
         advice = "Count the SKU there, because some units of the transfer may have been booked twice."
         actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
     elif kind is Kind.SHOP_SYNC:

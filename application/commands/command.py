@@ -15,7 +15,7 @@ from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
 from orderwright.domain.bundles import Recipe, as_ordered, component_units, require_within
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, RefusalCode
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, Context, after
@@ -174,9 +174,11 @@ def as_units(view: OrderView, lines: Lines | None) -> tuple[Units, ...]:
     return component_units(view.placed.bundles, dict(lines or ()).items())
 
 
-def require_bundles(view: OrderView, lines: Lines | None, limit: Counter[int], state: str) -> None:
+def require_bundles(
+    view: OrderView, lines: Lines | None, limit: Counter[int], state: str, code: RefusalCode | None = None
+) -> None:
     """Refuse more bundles than `limit` has, which the error describes as `state`, such as "in the parcel".
 
     The domain's rules would refuse them too, but would name a component's line instead of the caller's.
     """
-    require_within(view.placed.bundles, dict(lines or ()).items(), limit, state)
+    require_within(view.placed.bundles, dict(lines or ()).items(), limit, state, code)

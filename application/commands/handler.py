@@ -36,6 +36,7 @@ from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.shipping.goods_checks import removal_times
 from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
+from orderwright.domain.text import join
 
 MAX_ATTEMPTS = 10
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
@@ -249,7 +250,7 @@ def _notice(command: OrderCommand, after: OrderView, events: Sequence[Any], cont
         text = getattr(command, name, "")
         if text and text not in stored:
             parts.append(f"this {name} was not stored")
-    return "; ".join(filter(None, parts))
+    return join("; ", filter(None, parts))
 
 
 def _awaited(view: OrderView) -> tuple[str, ...]:

@@ -5,9 +5,11 @@ from datetime import date
 from enum import StrEnum
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.text import Part, Text, TextValue, Wording, join, plural
+from orderwright.domain.values import Money, Units
 
 SUMMARY_LINES = 10
+CAPTURE = Wording("capture ", "charge ")
 
 
 class Status(StrEnum):
@@ -22,6 +24,8 @@ class Status(StrEnum):
 class KeyConflict(CommandRefused):
     """The idempotency key was already used for a different request."""
 
+    code = "idempotency_key_reused"
+
 
 class EffectChanged(CommandRefused):
     """The action no longer has the effect that its dry run showed. Nothing was written."""
@@ -33,9 +37,13 @@ class EffectChanged(CommandRefused):
 class OrderChanged(CommandRefused):
     """The request was prepared on an older state of the order. Nothing was written."""
 
+    code = "order_changed"
+
 
 class TooLate(CommandRefused):
     """The goods have shipped. The handler turns this error into the status `too_late`."""
+
+    code = "too_late"
 
 
 class _Summary:
@@ -44,13 +52,18 @@ class _Summary:
     __slots__ = ()
 
     def __str__(self) -> str:
-        return self._summary("x")
+        return str(self._summary("x"))
 
     def __format__(self, times: str) -> str:
-        return self._summary(times or "x")
+        return str(self._summary(times or "x"))
 
     def _summary(self, times: str) -> str:
         raise NotImplementedError
+
+
+def effect_text(effect: _Summary, times: str) -> str:
+    """Return the summary of an effect or of one of its changes, with its amounts and days as values."""
+    return effect._summary(times)  # noqa: SLF001
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +99,8 @@ class IncomingChange(_Summary):
 
     def _summary(self, times: str) -> str:
         units = f"{self.outstanding} {times}" if self.outstanding else "no more"
-        day = f" on {self.expected_on}" if self.expected_on else ""
-        return f"expect {units} {self.sku} at {self.warehouse}{day} in delivery {self.delivery}"
+        day = Text(" on ", self.expected_on) if self.expected_on else ""
+        return Text(f"expect {units} {self.sku} at {self.warehouse}", day, f" in delivery {self.delivery}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,27 +172,27 @@ class Effect(_Summary):
 
     def _summary(self, times: str) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
-        amounts = {
-            f"refund {{}} {self.refund_condition}".strip(): self.refunded,
-            "release {}": self.released,
-            "reduce the total by {}": self.reduced,
-            "capture {}": self.captured,
-            "capture {} later (with the last parcel, or before the authorization expires)": self.deferred,
-            "try to charge {}": self.charged,
-            "use {} already paid": self.prepaid,
-            "ship goods worth {} unpaid (refunded or charged back)": self.unpaid,
-            "risk {} in an open dispute": self.disputed,
-            "settle {}": self.settled,
-            "withdraw {}": self.withdrawn,
-            "owe {}": self.owed,
-            "charge {} to the new payment": self.surcharge,
-        }
+        amounts: list[tuple[Part, Money | None, str]] = [
+            ("refund ", self.refunded, f" {self.refund_condition}".rstrip()),
+            ("release ", self.released, ""),
+            ("reduce the total by ", self.reduced, ""),
+            (CAPTURE, self.captured, ""),
+            (CAPTURE, self.deferred, " later (with the last parcel, or before the authorization expires)"),
+            ("try to charge ", self.charged, ""),
+            ("use ", self.prepaid, " already paid"),
+            ("ship goods worth ", self.unpaid, " unpaid (refunded or charged back)"),
+            ("risk ", self.disputed, " in an open dispute"),
+            ("settle ", self.settled, ""),
+            ("withdraw ", self.withdrawn, ""),
+            ("owe ", self.owed, ""),
+            ("charge ", self.surcharge, " to the new payment"),
+        ]
         parts = [f"{units.quantity} {times} {units.sku}" for units in self.units[:SUMMARY_LINES]]
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
         if self.total:
             parts = self._edit_parts(parts, self.total, times)
-        parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
+        parts += [Text(before, amount, after) for before, amount, after in amounts if amount]
         if self.replacement_id:
             parts.append(f"create order {self.replacement_id} free of charge")
         parts += self._stock_parts(times)
@@ -187,29 +200,30 @@ class Effect(_Summary):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:
             parts.append("cancelled or duplicate units not charged")
-        return ", ".join(parts)
+        return join(", ", parts)
 
     def _stock_parts(self, times: str) -> list[str]:
-        parts = [format(change, times) for change in self.stock[:SUMMARY_LINES]]
+        parts = [effect_text(change, times) for change in self.stock[:SUMMARY_LINES]]
         if rest := self.stock[SUMMARY_LINES:]:
             total = sum(change.quantity for change in rest)
             removal = "transfer" if all(change.destination for change in rest) else "write off"
             verb = "add" if total > 0 else removal
-            parts.append(f"{verb} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
-        parts += [format(change, times) for change in self.incoming[:SUMMARY_LINES]]
+            parts.append(Text(f"{verb} ", plural(abs(total)), " of ", plural(len(rest), "more SKU")))
+        parts += [effect_text(change, times) for change in self.incoming[:SUMMARY_LINES]]
         if more := self.incoming[SUMMARY_LINES:]:
-            parts.append(f"expect {sum(change.outstanding for change in more)} unit(s) of {len(more)} more SKU(s)")
+            outstanding = sum(change.outstanding for change in more)
+            parts.append(Text("expect ", plural(outstanding), " of ", plural(len(more), "more SKU")))
         return parts
 
     def _edit_parts(self, removed: list[str], total: Money, times: str) -> list[str]:
         parts = [f"remove {text}" for text in removed]
         for line in self.added:
-            price = format_money(Money(amount=line.amount, currency=total.currency))
+            price = Money(amount=line.amount, currency=total.currency)
             kind = " (digital, not shipped)" if line.digital else ""
-            parts.append(f"add {line.quantity} {times} {line.sku}{kind} for {price} as line {line.number}")
+            parts.append(Text(f"add {line.quantity} {times} {line.sku}{kind} for ", price, f" as line {line.number}"))
         parts += [f"{units.quantity} {times} {units.sku} out of stock" for units in self.out_of_stock]
         parts += [f"repack parcel {number}" for number in self.changed_parcels]
-        return [*parts, f"based on revision {self.revision}", f"new total {format_money(total)}"]
+        return [*parts, f"based on revision {self.revision}", Text("new total ", total)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -229,6 +243,8 @@ class CommandResult:
     """Why the status is `too_late`, such as a closed order. None if the rejection was stored as an event."""
     notice: str = field(default="", compare=False)
     """Text for people about what the command did not do, such as a hold that remains or a note that was not stored."""
+    values: tuple[TextValue, ...] = field(default=(), compare=False)
+    """The SKUs, amounts and times in `notice`."""
 
     @property
     def applied(self) -> bool:

@@ -27,7 +27,7 @@ from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.store import AppendRequest, Meta, Transaction
 from orderwright.domain import stock as stocks
-from orderwright.domain.errors import CommandRefused, VersionConflict
+from orderwright.domain.errors import CommandRefused, VersionConflict, reason_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.core.context import Changes, StockBook, after, at_all_warehouses
@@ -106,7 +106,9 @@ class StockAddition:
             if len(self.plans) == 1:
                 raise
             warehouse, sku = warehouse_and_sku(plan.changes[0][0])
-            raise CommandRefused(error.reason, field=f"{decode_id(sku)} at {warehouse}") from None
+            refusal = CommandRefused(reason_text(error), field=f"{decode_id(sku)} at {warehouse}")
+            refusal.code = error.code
+            raise refusal from None
 
 
 def needs_orders(plan: StockPlan, book: StockBook) -> bool:

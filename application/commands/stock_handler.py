@@ -27,6 +27,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process import Policy
 from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.text import Text, join, product
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +96,7 @@ class StockHandler:
         for part, earlier in booked:
             conflict = part.conflict(earlier) if earlier else ""
             if conflict:
-                raise KeyConflict(f"{part.sku} at {part.warehouse} {conflict}", field="quantity")
+                raise KeyConflict(Text(product(part.sku), f" at {part.warehouse} ", conflict), field="quantity")
         return [part for part, earlier in booked if earlier is None]
 
     def _book(self, parts: Sequence[StockCommand], delay: timedelta, expect: Effect | None) -> Booking:
@@ -139,7 +140,7 @@ def _command_id(command: StockCommand, key: str) -> str:
 
 
 def _result(booking: Booking) -> CommandResult:
-    notice = "; ".join(islice(filter(None, booking.notices), SUMMARY_LINES))
+    notice = join("; ", islice(filter(None, booking.notices), SUMMARY_LINES))
     if not booking.requests:
         return CommandResult(status=Status.NO_CHANGE, notice=notice)
     events = [event for request in booking.requests for event in request.events]

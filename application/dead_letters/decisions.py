@@ -149,7 +149,7 @@ class JobPlanner:
     def resolve(self, changes: Sequence[Change], stock_versions: Mapping[str, int]) -> Plan:
         """Plan a manual resolution. `changes` record the outcome; `StepDiscarded` records the operator and reason."""
         if not self.context.has_order(self.record):
-            raise CommandRefused(f"there is no order {decode_id(self.job.order_id)}")
+            raise CommandRefused(f"there is no order {decode_id(self.job.order_id)}", code="not_found")
         request, after = self._append_request("conclude", StepDiscarded, changes)
         request = replace(request, expected={**request.expected, **stock_versions})
         next_steps = ", ".join(sorted(key.step.value for key in after.desired_jobs)) or "none"

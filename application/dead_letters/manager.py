@@ -42,7 +42,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, Poison
-from orderwright.domain.event import TimelineEvent
+from orderwright.domain.event import TimelineEvent, summary_text
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried, steps
@@ -52,7 +52,7 @@ from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.backorders import backordered_stock
 from orderwright.domain.streams import dead_letter_stream
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text
 
 MAX_ATTEMPTS = 10
 
@@ -379,9 +379,9 @@ class DeadLetterManager:
 def _summaries(changes: Sequence[Change]) -> tuple[str, ...]:
     """Describe the events. Omit an authorization's expiry time, which would differ between preview and action."""
     return tuple(
-        f"{format_money(event.amount)} {'captured' if event.taken else 'authorized'}"
+        Text(event.amount, f" {'captured' if event.taken else 'authorized'}")
         if isinstance(event, Authorized)
-        else event.summary()
+        else summary_text(event)
         for _, event in changes
         if isinstance(event, TimelineEvent)
     )

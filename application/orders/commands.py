@@ -13,8 +13,7 @@ from orderwright.application.payments import money_effects
 from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain import order as orders
-from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.errors import CommandRefused, Misconfigured, reason_text
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
@@ -23,6 +22,7 @@ from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.shipping.goods_checks import missed_by_counts, packing_notice, removal_times
+from orderwright.domain.text import Text
 from orderwright.domain.values import Address, by_line
 
 
@@ -73,7 +73,7 @@ class CancelOrder(OrderCommand):
         except CommandRefused as error:
             not_cancelled = by_line(open_units(view.order, handed_over=frozenset()))  # includes the shipped units
             if request.handed_over and by_line(request.units) <= not_cancelled - by_line(view.order.cancelling_units):
-                raise TooLate(error.reason, field=error.field) from None
+                raise TooLate(reason_text(error), field=error.field) from None
             raise
 
     def status(self, change: Transition) -> Status:
@@ -157,10 +157,13 @@ class HoldOrder(OrderCommand):
                 field="name",
             )
         if repeated and not self._has_deadline_of(repeated, context):
-            deadline = f"the deadline {format_time(repeated.until)}" if repeated.until else "no deadline"
+            deadline = Text("the deadline ", repeated.until) if repeated.until else "no deadline"
             raise CommandRefused(
-                f"the order already has this hold, with {deadline}; to change that, place a hold with a new name and "
-                f"then release the hold {repeated.name}",
+                Text(
+                    "the order already has this hold, with ",
+                    deadline,
+                    f"; to change that, place a hold with a new name and then release the hold {repeated.name}",
+                ),
                 field="until",
             )
         new_name = self.name or generated_name(view.order, self.reason)
@@ -295,7 +298,8 @@ def with_address(view: OrderView, address: Address, context: CommandContext) -> 
     person = key_store.decrypt_person(view.placed.person)
     if person is None:
         raise CommandRefused(
-            "the personal data of this order was erased (GDPR erasure), so its address cannot be changed"
+            "the personal data of this order was erased (GDPR erasure), so its address cannot be changed",
+            code="personal_data_erased",
         )
     if person.ship_to == address:
         return None
@@ -329,7 +333,10 @@ class AddComment(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         note = context.encrypt(view, self.note)
         if context.key_store and context.decrypt(note) is None:
-            raise CommandRefused("the customer's personal data was erased, so this order cannot store comments")
+            raise CommandRefused(
+                "the customer's personal data was erased, so this order cannot store comments",
+                code="personal_data_erased",
+            )
         return ((process_stream(view.order_id), (CommentAdded(by=context.actor, note=note, at=context.now),)),)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:

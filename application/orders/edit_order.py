@@ -33,7 +33,8 @@ from orderwright.domain.process.payments.capture_amounts import value_remaining
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream
-from orderwright.domain.values import Money, by_line, format_money, subtract_units
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, by_line, subtract_units
 
 L = TypeVar("L", Swap, NewLine)
 
@@ -234,11 +235,16 @@ class EditOrder(OrderCommand):
         if has_second_payment and not edit.due:
             raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
         if edit.due and not has_second_payment:
-            due = format_money(Money(amount=edit.due, currency=total.currency))
+            due = Text(Money(amount=edit.due, currency=total.currency))
             charge = "give a payment token for that amount or " if context.policy.has_gateway else ""
             raise CommandRefused(
-                f"the edit costs {due} more than the customer has approved; {charge}say how the shop has collected it",
+                Text(
+                    "the edit costs ",
+                    due,
+                    f" more than the customer has approved; {charge}say how the shop has collected it",
+                ),
                 field="payment",
+                code="payment_required",
             )
         if edit.token:
             require_gateway(context, field="payment")
@@ -283,8 +289,12 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
     cancels_missing_units = view.placed.policy is ShippingPolicy.CANCEL_REMAINDER
     if cancels_missing_units and edit.out_of_stock and not release_date(view):  # a preorder needs its stock only later
         raise CommandRefused(
-            f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
-            "receive the stock first, or choose other goods"
+            Text(
+                format_units(edit.out_of_stock),
+                " is out of stock, and the order's shipping policy would cancel it; receive the stock first, or "
+                "choose other goods",
+            ),
+            code="insufficient_stock",
         )
     step = progress.unrepeatable_step(view) if edit.lines else None
     if step:

@@ -22,7 +22,7 @@ from orderwright.application.queries.point_in_time import AsOf, order_events
 from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
 from orderwright.domain.errors import Poison
-from orderwright.domain.event import TimelineEvent
+from orderwright.domain.event import TimelineEvent, summary_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.payment.surcharge import edit_of
@@ -34,6 +34,7 @@ from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.attention import possible_unknown_skus
+from orderwright.domain.text import Text
 from orderwright.domain.values import OrderLine
 
 
@@ -192,7 +193,7 @@ def summarize(event: object) -> str:
     if not isinstance(event, TimelineEvent):
         raise Poison(f"{type(event).__name__} is not an order event")
     edit = edit_of(event)
-    return f"second payment for edit {edit}: {event.summary()}" if edit else event.summary()
+    return Text(f"second payment for edit {edit}: ", summary_text(event)) if edit else summary_text(event)
 
 
 def _with_decrypted_paid_by(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:

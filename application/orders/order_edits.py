@@ -9,7 +9,8 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.values import Money, OrderLine, Units, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, OrderLine, Units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,8 +90,8 @@ def _second_payment(view: OrderView, edit: Edit) -> str:
     request = edit.request
     for number, status, amount in second_payments(view):
         if number == request.number:
-            return f"{format_money(amount)} {status}"
-    due = format_money(view.money(request.due))
+            return Text(amount, f" {status}")
+    due = Text(view.money(request.due))
     if request.paid_by:
-        return f"{due} paid by {request.paid_by}"
-    return f"{due} pending" if request.token and edit.status == "pending" else ""
+        return Text(due, f" paid by {request.paid_by}")
+    return Text(due, " pending") if request.token and edit.status == "pending" else ""

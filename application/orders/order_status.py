@@ -27,6 +27,8 @@ from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_num
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.stored_text import stored_text
+from orderwright.domain.text import Text, join
 
 OVERDUE_AFTER = timedelta(minutes=1)
 """Healthy workers claim a due job well within this time."""
@@ -102,8 +104,8 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
     if not (causes or deadline or has_names):
         return None
     message = f"On hold ({', '.join(map(hold_label, holds.values()))})"
-    message += f": {'; '.join(causes.values())}." if causes else "."
-    message += "".join(dict.fromkeys(f" {hold_advice(view, name)[0]}" for name in causes))
+    message += Text(": ", join("; ", causes.values()), ".") if causes else "."
+    message += join("", dict.fromkeys(Text(" ", hold_advice(view, name)[0]) for name in causes))
     if deadline:
         message += " If the hold remains, unshipped units will be cancelled at"
     return BlockingReason("stuck", message, at=deadline)
@@ -127,13 +129,13 @@ def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | No
     missing = as_ordered(view.order.placed.bundles, [backorder.units for backorder in view.order.backorders])
     message = _out_of_stock(sum(units.quantity for units in missing))
     if promise.expected_on:
-        message += f" The stock is expected on {promise.expected_on}."
+        message += Text(" The stock is expected on ", promise.expected_on, ".")
     elif promise.too_late:
-        message += f" The stock is expected on {promise.too_late}, but the backorder expires first."
+        message += Text(" The stock is expected on ", promise.too_late, ", but the backorder expires first.")
         message += " To prevent the cancellation, swap the items or raise backorder_wait_s."
     elif promise.lines:
-        dates = ", ".join(f"line {number} on {day}" for number, day in sorted(promise.lines.items()))
-        message += f" Stock is expected for {dates}; the rest has no date."
+        dates = join(", ", (Text(f"line {number} on ", day) for number, day in sorted(promise.lines.items())))
+        message += Text(" Stock is expected for ", dates, "; the rest has no date.")
     is_complete = view.order.placed.policy is ShippingPolicy.COMPLETE
     for_staff = "Waiting for stock. All items will ship together." if is_complete else "Waiting for stock."
     return BlockingReason("moves", message, for_staff=for_staff)
@@ -296,7 +298,7 @@ def _attempts_suffix(job: JobRow) -> str:
 
 
 def _last_error(job: JobRow) -> str:
-    return job.last_error or ""
+    return stored_text(job.last_error or "")
 
 
 def _times(count: int) -> str:

@@ -28,7 +28,8 @@ from orderwright.domain.process.payments.balance import refundable_for_shipped
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
-from orderwright.domain.values import Money, by_line, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, by_line
 
 _UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code
 
@@ -79,7 +80,7 @@ class RefundOrder(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund")
+        require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund", "not_refundable")
         digest = self._digest(context)
         return refunds.approve_refund(
             view,
@@ -325,7 +326,7 @@ class CollectPayment(OrderCommand):
     def _require_amount(self, due: Money | None) -> None:
         if due and self.amount not in {None, due.amount}:
             raise CommandRefused(
-                f"{format_money(due)} is due; collect or pay back the difference, then record that amount",
+                Text(due, " is due; collect or pay back the difference, then record that amount"),
                 field="amount",
             )
 

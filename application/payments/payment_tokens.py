@@ -18,7 +18,7 @@ def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
         return token
     key = context.key_store.key(owner)
     if key is None:
-        raise CommandRefused(_ERASED)
+        raise CommandRefused(_ERASED, code="personal_data_erased")
     return key.encrypt_token(token)
 
 
@@ -26,7 +26,7 @@ def require_token(view: OrderView, context: CommandContext) -> None:
     """Refuse a charge if the order's payment token is encrypted with a key that is destroyed or withdrawn."""
     token = view.order.payment_token or view.placed.payment_token
     if context.key_store and not context.key_store.is_usable(parse_stored_token(token).owner):
-        raise CommandRefused(_ERASED)
+        raise CommandRefused(_ERASED, code="personal_data_erased")
 
 
 def require_gateway(context: CommandContext, *, field: str) -> None:

@@ -104,7 +104,7 @@ class CustomerFinder:
         """Look up the guest who placed this order."""
         events = self.orders.store.read({order_stream(order_id): 0})
         if not events:
-            raise CommandRefused(f"there is no order {decode_id(order_id)}")
+            raise CommandRefused(f"there is no order {decode_id(order_id)}", code="not_found")
         owner = events[0].event.customer
         name = self.key_store.customer_ids([owner]).get(owner, owner)
         if name != owner and self.key_store.key(owner):

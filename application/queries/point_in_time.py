@@ -12,8 +12,8 @@ from orderwright.application.ports.store import EventReader, RecordedEvent, Stoc
 from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.text import Text
 
 AsOf = int | datetime
 """An event position or a time. Both are inclusive."""
@@ -67,14 +67,17 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
     """Return an order's events, optionally up to `as_of`. Raises `CommandRefused` if there are none."""
     events = store.read_orders([order_id])
     if not events:
-        raise CommandRefused(f"there is no order {decode_id(order_id)}")
+        raise CommandRefused(f"there is no order {decode_id(order_id)}", code="not_found")
     if as_of is None:
         return events
     check_position(store, as_of)
     placed = events[0]
     if not includes(as_of, placed):
         raise CommandRefused(
-            f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at "
-            f"{format_time(placed.recorded_at)} (event log position {placed.position})"
+            Text(
+                f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at ",
+                placed.recorded_at,
+                f" (event log position {placed.position})",
+            )
         )
     return list(takewhile(lambda recorded: includes(as_of, recorded), events))

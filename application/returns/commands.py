@@ -70,7 +70,7 @@ class CreateReturn(OrderCommand):
         number = view.returns.next_number()
         quantities = self._quantities(view)
         window = context.policy.return_window
-        require_bundles(view, self.lines, self._available(view), "that can be returned")
+        require_bundles(view, self.lines, self._available(view), "that can be returned", "not_returnable")
         unbilled = self._is_unbilled(view)
         late = Counter[int]() if unbilled else quantities - eligibility.units_within_window(view, window, context.now)
         units = eligibility.units_of(view, quantities)
@@ -102,6 +102,7 @@ class CreateReturn(OrderCommand):
                 f"the return window of {window.days} days after delivery has ended for order line {min(late)}; to "
                 "accept the return anyway, override the return window",
                 field="override_window",
+                code="return_window_ended",
             )
         return changes
 

@@ -67,7 +67,7 @@ class ResolveParcel(SettlingCommand):
         number = self._parcel(view)
         problem = self._problem(view)
         available = eligibility.require_claimable_units(view, number)
-        require_bundles(view, self.lines, available, f"left to refund or reship in parcel {number}")
+        require_bundles(view, self.lines, available, f"left to refund or reship in parcel {number}", "not_returnable")
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
                 "lost goods cannot be restocked, so leave that option out. If the goods are found later, receive "
@@ -124,6 +124,7 @@ class ResolveParcel(SettlingCommand):
             raise CommandRefused(
                 f"the parcel number is missing or wrong; specify one of the order's shipped parcels ({numbers})",
                 field="parcel",
+                code="parcel_required",
             )
         return candidates[0]
 

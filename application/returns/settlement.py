@@ -12,6 +12,7 @@ from orderwright.application.commands.validation import one_of, positive
 from orderwright.application.orders.commands import index_recipient, with_address
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import summary_text
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
@@ -20,6 +21,7 @@ from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.returns.replacement import Replacement, queue_replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
+from orderwright.domain.text import Text
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
 
 _OPTIONS = {
@@ -110,7 +112,8 @@ class SettlingCommand(OrderCommand):
         settled = view.returns.require(number).settlement
         if settled and not self._has_terms_of(settled, view, context):
             raise CommandRefused(
-                f"this return is already settled ({settled.summary()}); a return can be settled only once"
+                Text("this return is already settled (", summary_text(settled), "); a return can be settled only once"),
+                code="return_already_settled",
             )
         terms = Terms(
             resolution=self.resolution,
@@ -198,5 +201,6 @@ def require_address(view: OrderView, context: CommandContext, *, for_label: bool
     if context.key_store and not context.key_store.is_usable(view.placed.person.owner):
         raise CommandRefused(
             "the customer's personal data was erased or is being erased, so there is no address for a replacement or "
-            "a return label; a refund is still possible"
+            "a return label; a refund is still possible",
+            code="personal_data_erased",
         )

@@ -14,14 +14,14 @@ from hashlib import sha256
 
 from orderwright.application.commands.command import CommandContext, Transition
 from orderwright.application.commands.handler import CommandHandler, command_id
-from orderwright.application.commands.result import CommandResult, Effect, Status
+from orderwright.application.commands.result import CAPTURE, CommandResult, Effect, Status
 from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.packing import Question, ShipCheckedParcel, question_for_packer
 from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
 from orderwright.domain import fulfillment as fulfillments
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
@@ -29,17 +29,18 @@ from orderwright.domain.process.core.context import Changes, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import may_have_box
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money, format_money
+from orderwright.domain.text import Part, Text, Wording, join
+from orderwright.domain.values import Money
 
 MAX_SHIPMENTS = 10_000
-_REPORT_UNITS = "if it has already left, report each line that was in the box; to do so, run: {} --line LINE:QUANTITY"
+_REPORT_UNITS = "if it has already left, report each line that was in the box; to do so, "
 _CHANGED = "its contents, address, label or amount changed since the preview; check the parcel and ship it again"
 _ROUNDED = re.compile(r"[0-9]{15}0{3,}")  # spreadsheets keep 15 significant digits
-_TOTALS = {
-    "captured": "capture {}",
-    "deferred": "capture {} later",
-    "prepaid": "use {} already paid",
-    "unpaid": "ship goods worth {} unpaid (refunded or charged back)",
+_TOTALS: dict[str, tuple[Part, str]] = {
+    "captured": (CAPTURE, ""),
+    "deferred": (CAPTURE, " later"),
+    "prepaid": ("use ", " already paid"),
+    "unpaid": ("ship goods worth ", " unpaid (refunded or charged back)"),
 }
 
 
@@ -72,6 +73,7 @@ class PlannedShipment:
     result: CommandResult = CommandResult(status=Status.NO_CHANGE)  # noqa: RUF009 - immutable
     contents: str = ""
     question: Question | None = None
+    code: str | None = None  # of the refusal that `skipped` describes
 
     @property
     def location(self) -> str:
@@ -108,7 +110,7 @@ class BatchShipper:
             try:
                 plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
             except CommandRefused as error:
-                plans.append(PlannedShipment(shipment, error.reason))
+                plans.append(PlannedShipment(shipment, reason_text(error), code=error.code))
         plans = _without_conflicts(plans)
         now = self.handler.now()
         for index, plan in enumerate(plans):
@@ -117,13 +119,15 @@ class BatchShipper:
                 try:  # the amount for a parcel depends on the order's earlier parcels
                     plans[index], views[order_id] = self._simulate(plan, views[order_id], now)
                 except CommandRefused as error:
-                    plans[index] = PlannedShipment(plan.shipment, error.reason)
+                    plans[index] = PlannedShipment(plan.shipment, reason_text(error), code=error.code)
         return plans
 
     def ship(self, plan: PlannedShipment, *, dry_run: bool = False) -> CommandResult:
         """Ship a planned parcel. Raises `CommandRefused` with the reason if it is skipped, now or by the plan."""
         if plan.skipped:
-            raise CommandRefused(plan.skipped)
+            refusal = CommandRefused(plan.skipped)
+            refusal.code = plan.code
+            raise refusal
         if dry_run or not plan.result.applied:
             return plan.result
         return self.handler.execute(_command(plan), actor=self.actor, key=self._key(plan.shipment.parcel))
@@ -141,7 +145,7 @@ class BatchShipper:
     ) -> PlannedShipment:
         """Find the parcel that a shipment means, and whether this batch's key has already shipped it."""
         if view.order.placed is None:
-            raise CommandRefused("there is no such order")
+            raise CommandRefused("there is no such order", code="not_found")
         command = ShipParcel(shipment.order_id, tracking=shipment.tracking or "", carrier=shipment.carrier)
         recorded = {event.meta.command_id for event in history}
         done = [number for number in view.fulfillments if command_id(command, self._key(number)) in recorded]
@@ -186,11 +190,12 @@ def describe_totals(effects: Iterable[Effect]) -> list[str]:
         for name, by_currency in sums.items():
             if money := getattr(effect, name):
                 by_currency[money.currency] += money.amount
-    return [
-        _TOTALS[name].format(" and ".join(format_money(Money(amount=n, currency=c)) for c, n in sorted(total.items())))
-        for name, total in sums.items()
-        if total
-    ]
+    totals: list[str] = []
+    for name, (before, after) in _TOTALS.items():
+        amounts = [Text(Money(amount=amount, currency=currency)) for currency, amount in sorted(sums[name].items())]
+        if amounts:
+            totals.append(Text(before, join(" and ", amounts), after))
+    return totals
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -228,12 +233,15 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         if mark_shipped.has_other_tracking(parcel, command.tracking, command.carrier):
             shown = parcel.as_shipped()
             recorded = f"{shown.carrier} {shown.tracking or 'no tracking number'}".strip()
-            raise CommandRefused(f"it has already shipped with {recorded}; if that is wrong, run: {single} --correct")
+            raise CommandRefused(
+                f"it has already shipped with {recorded}; if that is wrong, " + _run(f"{single} --correct"),
+                code="correction_required",
+            )
         return False
     reason = reason_not_to_ship(view, number)
     if not reason and parcel.is_pickup():
         ready = f"orderwright parcels ready {shlex.quote(command.order_id)} --parcel {number}"
-        raise CommandRefused(f"it is a store pickup; when it is packed, run: {ready}")
+        raise CommandRefused("it is a store pickup; when it is packed, " + _run(ready))
     if not reason and not parcel.picking:
         reason = "it is not on the pick list"
     if not reason and command.answered:
@@ -242,12 +250,17 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         reason = "its contents or its label changed after it was packed"
     change = "" if reason else change_to_check(view, number)
     if change:
-        reason = f"its contents changed, so {change}; then scan it on the Pack page"
+        reason = Text("its contents changed, so ", change, "; then scan it on the Pack page")
     if reason and (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES)):
-        raise CommandRefused(f"{reason}; {_REPORT_UNITS.format(single)}")
+        raise CommandRefused(Text(reason, "; ", _REPORT_UNITS, _run(f"{single} --line LINE:QUANTITY")))
     if reason:
-        raise CommandRefused(f"{reason}; if it has already left, run: {single}")
+        raise CommandRefused(Text(reason, "; if it has already left, ", _run(single)))
     return True
+
+
+def _run(command: str) -> str:
+    """Advise a CLI command. The dashboard links to the parcel instead."""
+    return Text(Wording(f"run: {command}", "open the parcel"))
 
 
 def _single_command(number: int | str, command: ShipParcel) -> str:
@@ -281,7 +294,8 @@ def _only_parcel(view: OrderView, command: ShipParcel) -> int:
     single = _single_command("NUMBER", command)
     raise CommandRefused(
         f"it is unclear which parcel you mean, because {' and '.join(states)}; enter its number in a file's parcel "
-        f"column, or run: {single}"
+        "column, or " + _run(single),
+        code="parcel_required",
     )
 
 
@@ -316,7 +330,7 @@ def _labelled_parcel(shipment: Shipment, view: OrderView, owner: tuple[str, int]
 
 def _check_new_tracking(tracking: str) -> None:
     if not _comparable(tracking) or not re.search("[0-9]", tracking):
-        raise CommandRefused("the row has no tracking number")
+        raise CommandRefused("the row has no tracking number", code="tracking_required")
     if _ROUNDED.fullmatch(tracking):
         raise CommandRefused(
             "the tracking number has only zeros after its 15th digit, so a spreadsheet probably rounded it; format "

@@ -76,14 +76,21 @@ class WarehouseReport(OrderCommand):
             raise CommandRefused(
                 f"parcel {doubtful[0]} was cancelled after it could have been packed: specify which parcel you mean",
                 field="parcel",
+                code="parcel_required",
             )
         if cancelled and not numbers:
             raise CommandRefused(
-                "the order's parcels were cancelled; if one of them left anyway, specify its number", field="parcel"
+                "the order's parcels were cancelled; if one of them left anyway, specify its number",
+                field="parcel",
+                code="parcel_required",
             )
         if len(numbers) != 1:
             choices = f" ({', '.join(map(str, numbers))})" if numbers else ""
-            raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one{choices}", field="parcel")
+            raise CommandRefused(
+                f"the order has {len(numbers)} parcels: specify which one{choices}",
+                field="parcel",
+                code="parcel_required",
+            )
         return numbers[0]
 
     def _stream(self, view: OrderView) -> str:
@@ -131,7 +138,10 @@ class ShipParcel(WarehouseReport):
                     "must be at most 64 letters, digits, spaces, dots, underscores, slashes or hyphens", field=name
                 )
         if self.correct and (self.lines or not any(names.values())):
-            raise CommandRefused("a correction needs a tracking number or a carrier, and no lines", field="correct")
+            raise CommandRefused(
+                "a correction needs a tracking number or a carrier, and no lines",
+                field="correct",
+            )
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
@@ -325,7 +335,9 @@ class RecordDelivery(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.parcel not in view.fulfillments:
             raise CommandRefused(
-                f"there is no parcel {self.parcel} in this order; check the parcel number", field="parcel"
+                f"there is no parcel {self.parcel} in this order; check the parcel number",
+                field="parcel",
+                code="not_found",
             )
         changes = tuple(change for part in view.same_box(self.parcel) for change in self._record(view, part, context))
         recorded = Transition.of(view, changes).after
@@ -360,6 +372,7 @@ class RecordDelivery(OrderCommand):
                 f"parcel {self.parcel} is already recorded as {recorded}; if that is wrong, repeat this report as a "
                 "correction. You can also reship or refund the parcel, or receive the returned goods",
                 field="correct",
+                code="correction_required",
             )
 
     def effect(self, change: Transition) -> Effect:

@@ -49,7 +49,7 @@ class LabelDocuments:
         stored_id = encode_id(order_id)
         view = view_of(stored_id, self.store.read_orders([stored_id]))
         if view.order.placed is None:
-            raise CommandRefused(f"there is no order {order_id}")
+            raise CommandRefused(f"there is no order {order_id}", code="not_found")
         parcel = require_parcel(view, number)
         has_new_contents = parcel.outdated and not parcel.handed_over
         has_new_address = parcel.address != view.order.address and not parcel.handed_over
@@ -86,5 +86,8 @@ class LabelDocuments:
                 "there is no label file: the carrier sent none, or it was deleted after the retention period"
             )
         if (customer_key := self.key_store.key(label.owner)) is None:
-            raise CommandRefused("the label is no longer available, because the customer's personal data was erased")
+            raise CommandRefused(
+                "the label is no longer available, because the customer's personal data was erased",
+                code="personal_data_erased",
+            )
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))

@@ -21,6 +21,7 @@ from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, quest
 from orderwright.domain.process.core.context import Changes, after, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed, missed_by_counts, replaced_parcels
+from orderwright.domain.text import Text
 from orderwright.domain.values import by_line, subtract_units
 
 
@@ -73,9 +74,10 @@ class PackParcel(WarehouseReport):
             raise CommandRefused(f"parcel {number} cannot be packed: {reason}")
         if by_line(units) != by_line(parcel.units):
             missing = subtract_units(parcel.units, units)
-            problem = f"the box lacks {format_units(missing)}" if missing else "the box has other units as well"
+            problem = Text("the box lacks ", format_units(missing)) if missing else "the box has other units as well"
             raise CommandRefused(
-                f"parcel {number} must contain exactly {format_units(parcel.units)}, but {problem}", field="lines"
+                Text(f"parcel {number} must contain exactly ", format_units(parcel.units), ", but ", problem),
+                field="lines",
             )
         packed = ParcelPacked(units=parcel.units, by=context.actor, at=context.now)
         return () if is_packed(view, number) else _record_box(view, number, packed, context)

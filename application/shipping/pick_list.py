@@ -20,6 +20,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import owed_surplus
+from orderwright.domain.text import Text, join
 from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 PAGE = 100
@@ -91,7 +92,7 @@ class PickListQuery:
         view = self.order(order_id)
         parcel = view.fulfillments.get(number)
         if parcel is None or parcel.created is None:
-            raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}")
+            raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}", code="not_found")
         return pick_list_entry(view, number, REDACTED)
 
 
@@ -134,10 +135,12 @@ def change_to_check(view: OrderView, number: int) -> str:
     else:
         surplus = questioned_units(view, number, "shortage", "removal")
         lacking = questioned_units(view, number, "addition")
-    steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    steps = [
+        Text(f"{verb} ", format_units(units)) for verb, units in (("take out", surplus), ("put in", lacking)) if units
+    ]
     if steps and parcel.labels > 1:
-        return f"{' and '.join(steps)}, and use only its newest label"
-    return " and ".join(steps) or ("replace its label" if parcel.needs_repacking() else "")
+        return Text(join(" and ", steps), ", and use only its newest label")
+    return join(" and ", steps) or ("replace its label" if parcel.needs_repacking() else "")
 
 
 def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequence[Units] = ()) -> PickListEntry:

@@ -16,6 +16,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock.transfers import count_notice
+from orderwright.domain.text import Text, join, product
 
 MAX_DELIVERY_ITEMS = 10_000
 SIMILAR_DELIVERY_AGE = timedelta(days=31)
@@ -185,11 +186,15 @@ def _plan_receipt(
     quantity = positive(receipt.quantity, "quantity")
     excess = quantity - transfer.unreceived()
     origin = transfer.first.origin
-    notices = []
+    notices: list[str] = []
     if excess > 0:
-        notices.append(f"{excess} x {receipt.sku} arrived beyond the expected units, so count it at {origin}")
+        notices.append(
+            Text(product(receipt.sku, excess), f" arrived beyond the expected units, so count it at {origin}")
+        )
     elif transfer.destination != receipt.warehouse:
-        notices.append(f"{receipt.sku} of transfer {receipt.delivery} was sent to {transfer.destination}")
+        notices.append(
+            Text(product(receipt.sku), f" of transfer {receipt.delivery} was sent to {transfer.destination}")
+        )
     changes = []
     for warehouse, event in transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now):
         history.apply(receipt.stream(warehouse), event)
@@ -198,7 +203,7 @@ def _plan_receipt(
         if isinstance(event, stocks.StockCountRequested) and not has_notice:
             notices.append(count_notice(receipt.sku, warehouse))
     based_on = {stream: history.version(stream) for stream, _ in changes}
-    return stock_command.StockPlan(changes, "; ".join(notices), based_on)
+    return stock_command.StockPlan(changes, join("; ", notices), based_on)
 
 
 def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext, *, is_announced: bool) -> str:
@@ -208,7 +213,7 @@ def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext
     awaited = context.stock[receipt.stream()].incoming  # the expected deliveries by ID
     if incoming := awaited.get(name):
         excess = receipt.quantity - incoming.outstanding
-        return f"{excess} x {sku} arrived beyond the expected units" if excess > 0 else ""
+        return Text(product(sku, excess), " arrived beyond the expected units") if excess > 0 else ""
     if meant := [other for other in awaited if _without_separators(other) == _without_separators(name)]:
         raise CommandRefused(f"{sku} is not expected in {name}; did you mean {meant[0]}?", field="delivery")
     if others := [other for other in context.warehouses if name in context.stock[receipt.stream(other)].incoming]:

@@ -16,6 +16,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.stock import StockCounted
 from orderwright.domain.stock.counts import is_large_loss
+from orderwright.domain.text import Text
 
 REPEAT_WINDOW = timedelta(hours=24)
 
@@ -110,7 +111,7 @@ class CountRun:
             if not earlier:
                 yield _assess(count, stock, history, context.stock)
             elif conflict := count.conflict(earlier):
-                yield CountedSku(count, refusal=CommandRefused(f"it {conflict}"))
+                yield CountedSku(count, refusal=CommandRefused(Text("it ", conflict)))
             else:
                 yield CountedSku(count, is_repeat=True)
 

@@ -12,11 +12,11 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.stock.counts import Comparison, compare
 from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
+from orderwright.domain.text import Text, product
 from orderwright.domain.values import by_sku
 
 MAX_AGE = timedelta(days=31)
@@ -61,9 +61,10 @@ class CountStock(StockQuantityCommand):
     def conflict(self, earlier: stocks.StockCounted) -> str:
         if self.repeats(earlier, self.at or earlier.counted_at):
             return ""
-        return (
-            f"was counted with {earlier.quantity} units at {format_time(earlier.counted_at)} under this key; use a new "
-            "key for another count"
+        return Text(
+            f"was counted with {earlier.quantity} units at ",
+            earlier.counted_at,
+            " under this key; use a new key for another count",
         )
 
     def repeats(self, earlier: stocks.StockCounted, at: datetime) -> bool:
@@ -80,7 +81,9 @@ class Assessment(NamedTuple):
     def confirmed_plan(self) -> StockPlan:
         doubt = self.comparison.doubt()
         if doubt and not self.command.confirm:
-            raise CommandRefused(f"{doubt}; check the count, then confirm it", field="confirm")
+            raise CommandRefused(
+                f"{doubt}; check the count, then confirm it", field="confirm", code="confirmation_required"
+            )
         return self.plan
 
 
@@ -148,7 +151,7 @@ class CountHistory:
         now = self._context.now
         if count.at and not now - MAX_AGE <= count.at <= now + MAX_CLOCK_SKEW:
             problem = "in the future" if count.at > now else f"more than {MAX_AGE.days} days ago"
-            raise CommandRefused(f"{format_time(count.at)} is {problem}", field="at")
+            raise CommandRefused(Text(count.at, f" is {problem}"), field="at")
         return min(count.at or now, now)
 
     def _events(self, count: CountStock) -> list[RecordedEvent]:
@@ -174,7 +177,7 @@ class CountHistory:
         units = sum(by_sku(parcel.packed).get(encode_id(count.sku), 0) for parcel in parcels if not parcel.has_left())
         if units and count.packed_included is None:
             raise CommandRefused(
-                f"{units} x {count.sku} were in packed parcels; say whether the count includes them",
+                Text(product(count.sku, units), " were in packed parcels; say whether the count includes them"),
                 field="packed_included",
             )
         return units

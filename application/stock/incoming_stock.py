@@ -17,6 +17,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.text import Text, join, product
 
 MAX_YEARS_AWAY = 5
 
@@ -62,15 +63,21 @@ class ExpectStock(stock_command.StockQuantityCommand):
     def _plan(self, received: int, context: stock_command.StockContext) -> stock_command.StockPlan:
         stream = self.stream()
         expect = _expect(self, context, received=received)
-        notice = f"{received} x {self.sku} of delivery {self.delivery} were already received" if received else ""
+        notice = (
+            Text(product(self.sku, received), f" of delivery {self.delivery} were already received") if received else ""
+        )
         if self.date and self.date < context.now.date() - dt.timedelta(days=1):  # a day's margin for the time zone
-            notice = "; ".join(filter(None, [notice, "that day has passed, so the delivery is overdue"]))
+            notice = join("; ", filter(None, [notice, "that day has passed, so the delivery is overdue"]))
         return stock_command.StockPlan([(stream, expect)], notice, {stream: context.stock.version(stream)})
 
     def conflict(self, earlier: stocks.StockExpected) -> str:
         if earlier.quantity == self.quantity and self.date in {None, earlier.expected_on}:
             return ""
-        return f"was expected with {earlier.quantity} units on {earlier.expected_on} under this key; use a new key"
+        return Text(
+            f"was expected with {earlier.quantity} units on ",
+            earlier.expected_on or "no date",
+            " under this key; use a new key",
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -183,11 +190,15 @@ class CancelIncomingStock(stock_command.StockCommand):
         if incoming is None and self.lost is not None:
             raise CommandRefused(f"no units of {self.sku} in delivery {self.delivery} are in transit", field="delivery")
         if incoming is None:
-            return stock_command.StockPlan(notice=f"no units of {self.sku} in delivery {self.delivery} are outstanding")
+            return stock_command.StockPlan(
+                notice=Text("no units of ", product(self.sku), f" in delivery {self.delivery} are outstanding")
+            )
         if incoming.origin and self.lost is None:
             raise CommandRefused(
-                f"{incoming.outstanding} x {self.sku} are in transit from {incoming.origin}; say whether they are lost "
-                "or back there",
+                Text(
+                    product(self.sku, incoming.outstanding),
+                    f" are in transit from {incoming.origin}; say whether they are lost or back there",
+                ),
                 field="lost",
             )
         if self.lost is not None and not incoming.origin:

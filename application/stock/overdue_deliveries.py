@@ -7,6 +7,7 @@ from orderwright.application.projections.query_interface import AttentionRow, De
 from orderwright.application.time_input import start_of_day
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.process.core.attention_item import Action, ActionName, Kind
+from orderwright.domain.text import Text
 
 MAX_TRANSIT = timedelta(days=14)
 """A transfer without a date is overdue after this time."""
@@ -33,7 +34,7 @@ class OverdueDeliveries:
     def _item(self, row: OverdueRow) -> AttentionRow:
         if row.expected_on:
             since = start_of_day(row.expected_on + timedelta(days=1), self.zone)
-            cause = f"was due on {row.expected_on}"
+            cause: str = Text("was due on ", row.expected_on)
         else:
             since = row.announced_at + MAX_TRANSIT
             cause = f"left more than {MAX_TRANSIT.days} days ago"
@@ -48,8 +49,11 @@ class OverdueDeliveries:
             order_id="",
             key=f"delivery-{row.delivery}",
             since=since,
-            problem=f"{'Transfer' if row.is_transfer else 'Delivery'} {row.delivery} {cause}, and {goods} did not "
-            f"arrive at {', '.join(row.warehouses)}",
+            problem=Text(
+                f"{'Transfer' if row.is_transfer else 'Delivery'} {row.delivery} ",
+                cause,
+                f", and {goods} did not arrive at {', '.join(row.warehouses)}",
+            ),
             action="Receive it, move its date, or cancel it. If a count already included its units, cancel "
             f"it{' as lost' if row.is_transfer else ''}.",
             command=actions[0].command,

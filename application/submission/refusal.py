@@ -32,6 +32,8 @@ class Refusal(CommandRefused):
         undecodable: True if the input could not be read as JSON.
     """
 
+    code = "invalid_request"
+
     def __init__(self, errors: Sequence[FieldError], *, order_id: str | None = None, undecodable: bool = False) -> None:
         self.errors = tuple(errors)
         self.order_id = order_id

@@ -6,8 +6,8 @@ from typing import Literal, get_args
 from msgspec import Struct
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.personal import Note
+from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units
 
 Point = Literal["authorize", "allocate", "dispatch", "close"]
@@ -35,7 +35,7 @@ class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True):
     steps: tuple[PlannedStep, ...]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return ", ".join(f"{step.name} before {step.before}" for step in self.steps)
 
 
@@ -57,9 +57,9 @@ class CustomStepStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     deadline: datetime | None = None
     total: Money | None = None
 
-    def summary(self) -> str:
-        deadline = f", due by {format_time(self.deadline)}" if self.deadline else ""
-        return f"{_subject(self)} {'started' if self.calls else 'is waiting'}{deadline}"
+    def _summary(self) -> str:
+        deadline = Text(", due by ", self.deadline) if self.deadline else ""
+        return Text(f"{_subject(self)} {'started' if self.calls else 'is waiting'}", deadline)
 
 
 class CustomStepReturned(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -76,7 +76,7 @@ class CustomStepReturned(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     reason: str = ""
     note: Note = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         texts = {"pending": "is waiting", "refused": f"refused ({self.reason})", "unknown": "is no longer called"}
         return f"{_subject(self)} {texts.get(self.outcome, self.outcome)}"
 
@@ -98,7 +98,7 @@ class CustomStepSignaled(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     note: Note = ""
     awaits_undo: bool = False
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         outcome = "skipped" if self.outcome == "skipped" else f"reported as {self.outcome}"
         return f"{_subject(self)} {outcome}"
 
@@ -111,7 +111,7 @@ class CustomStepTimedOut(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     at: datetime
     action: TimeoutAction
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         effect = {"hold": "waits", "cancel": "is cancelled", "continue": "continues"}[self.action]
         return f"{_subject(self)} timed out, and the order {effect}"
 
@@ -126,7 +126,7 @@ class CustomStepWithdrawn(TimelineEvent, frozen=True, kw_only=True, omit_default
     needs_undo: bool
     by: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         cause = {"cancelled": "a cancellation", "changed": "a change of the order", "retried": "a retry"}[self.cause]
         return f"{_subject(self)} withdrawn because of {cause}"
 
@@ -138,7 +138,7 @@ class CustomStepUndone(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
     parcel: int
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{_subject(self)} undone"
 
 

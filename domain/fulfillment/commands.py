@@ -40,7 +40,9 @@ class TimedCommand(FulfillmentCommand, frozen=True, kw_only=True):
 def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Events:
     """Apply the command's rule. Every command except `Create` needs an existing parcel."""
     if fulfillment.created is None and not isinstance(command, Create):
-        raise CommandRefused("there is no such fulfillment (parcel) in this order; check the parcel number")
+        raise CommandRefused(
+            "there is no such fulfillment (parcel) in this order; check the parcel number", code="not_found"
+        )
     return command.decide(fulfillment)
 
 
@@ -92,7 +94,7 @@ class TakeOut(TimedCommand, frozen=True, kw_only=True):
     def decide(self, parcel: Fulfillment) -> Events:
         require_changeable(parcel)
         if parcel.open:
-            raise CommandRefused(_WAITING_FOR_CARRIER)
+            raise CommandRefused(_WAITING_FOR_CARRIER, code="operation_pending")
         return [events.UnitsTakenOut(units=self.units, at=self.at)]
 
 
@@ -107,7 +109,7 @@ class ReportShortPick(TimedCommand, frozen=True, kw_only=True):
     def decide(self, parcel: Fulfillment) -> Events:
         require_changeable(parcel)
         if parcel.open:
-            raise CommandRefused(_WAITING_FOR_CARRIER)
+            raise CommandRefused(_WAITING_FOR_CARRIER, code="operation_pending")
         missing = events.ShortPicked(at=self.at, units=self.units, cause=self.cause, by=self.by, intact=self.intact)
         remaining = subtract_units(parcel.units, self.units)
         if remaining:
@@ -126,7 +128,7 @@ class StandDown(TimedCommand, frozen=True, kw_only=True):
         if parcel.handed_over:
             raise CommandRefused("the carrier has the parcel, so it can no longer be cancelled")
         if parcel.open:
-            raise CommandRefused(_WAITING_FOR_CARRIER)
+            raise CommandRefused(_WAITING_FOR_CARRIER, code="operation_pending")
         return [events.StoodDown(reason=self.reason, at=self.at)]
 
 
@@ -191,7 +193,7 @@ class SetDetails(TimedCommand, frozen=True, kw_only=True):
         if parcel.buys_label():
             raise CommandRefused("the parcel's warehouse buys the label, so Orderwright would not use these details")
         if parcel.open == "label":
-            raise CommandRefused(_WAITING_FOR_CARRIER)
+            raise CommandRefused(_WAITING_FOR_CARRIER, code="operation_pending")
         has_valid_label = parcel.tracking and not (parcel.voided or parcel.outdated)
         if has_valid_label:
             raise CommandRefused(

@@ -6,8 +6,9 @@ from typing import Literal
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
+from orderwright.domain.event_summary_formatting import format_origin, format_units
 from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
+from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, Units, add_units, common_units, subtract_units
 
 COLLECTED = "collected"  # the `HandedOver.scan_id` of a store pickup
@@ -51,8 +52,8 @@ class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     buys_label: bool = False
     untracked: bool = False
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} {format_origin(self.warehouse)}"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), f" {format_origin(self.warehouse)}")
 
 
 class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -68,7 +69,7 @@ class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True)
     at: datetime
     address: int = 0
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label requested, key {self.key}"
 
 
@@ -94,11 +95,11 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     voidable: bool = False
     paper_forms: int = 0
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if not self.followed:
             return "manual label"
         forms = ", needs paper customs forms" if self.paper_forms else ""
-        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}{forms}"
+        return Text(f"{self.carrier} {self.tracking}, ", describe_cost(self.cost), f"{forms}")
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
@@ -108,7 +109,7 @@ class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label rejected ({self.code})"
 
 
@@ -118,7 +119,7 @@ class LabelVoided(TimelineEvent, frozen=True, kw_only=True):
     tracking: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label {self.tracking} was voided at the provider"
 
 
@@ -135,7 +136,7 @@ class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
     service: str = ""
     export_exemption: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         parts = [f"{self.weight_g} g"] if self.weight_g else []
         if self.size_cm:
             parts.append(" x ".join(f"{side:g}" for side in self.size_cm) + " cm")
@@ -157,8 +158,8 @@ class PickStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     at: datetime
     address: int = 0
 
-    def summary(self) -> str:
-        return f"pick requested, ship by {format_time(self.due)}"
+    def _summary(self) -> str:
+        return Text("pick requested, ship by ", self.due)
 
 
 class PickAccepted(TimelineEvent, frozen=True, kw_only=True):
@@ -168,7 +169,7 @@ class PickAccepted(TimelineEvent, frozen=True, kw_only=True):
     reference: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"accepted by the warehouse as {self.reference}" if self.reference else "added to the pick list"
 
 
@@ -179,7 +180,7 @@ class PickRefused(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"pick rejected by the warehouse ({self.code})"
 
 
@@ -190,8 +191,8 @@ class ParcelPacked(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
-        return f"packed with {format_units(self.units)}"
+    def _summary(self) -> str:
+        return Text("packed with ", format_units(self.units))
 
 
 class ParcelUnpacked(TimelineEvent, frozen=True, kw_only=True):
@@ -200,7 +201,7 @@ class ParcelUnpacked(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "unpacked"
 
 
@@ -211,8 +212,8 @@ class ReadyForPickup(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
-        return f"ready for pickup until {format_time(self.due)}"
+    def _summary(self) -> str:
+        return Text("ready for pickup until ", self.due)
 
 
 class StandDownStarted(TimelineEvent, frozen=True, kw_only=True):
@@ -222,7 +223,7 @@ class StandDownStarted(TimelineEvent, frozen=True, kw_only=True):
     ordinal: int
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"pick cancellation requested, key {self.key}"
 
 
@@ -232,7 +233,7 @@ class PickWithdrawn(TimelineEvent, frozen=True, kw_only=True):
     key: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "pick cancelled"
 
 
@@ -243,7 +244,7 @@ class StandDownRefused(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"too late to cancel the pick; the parcel will ship ({self.code})"
 
 
@@ -255,7 +256,7 @@ class TrackingNamed(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"shipped with {self.carrier} {self.tracking}".replace("  ", " ")
 
 
@@ -267,7 +268,7 @@ class TrackingCorrected(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"tracking corrected to {self.carrier} {self.tracking}".replace("  ", " ")
 
 
@@ -286,9 +287,9 @@ class SentAnyway(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     at: datetime
     units: tuple[Units, ...] = ()
 
-    def summary(self) -> str:
-        units = f"{format_units(self.units)} " if self.units else ""
-        return f"{units}SHIPPED despite cancellation: {self.tracking or 'no tracking number'}"
+    def _summary(self) -> str:
+        units = Text(format_units(self.units), " ") if self.units else ""
+        return Text(units, f"SHIPPED despite cancellation: {self.tracking or 'no tracking number'}")
 
 
 class ShipmentAccepted(TimelineEvent, frozen=True, kw_only=True):
@@ -304,8 +305,8 @@ class ShipmentAccepted(TimelineEvent, frozen=True, kw_only=True):
     left_at: datetime
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} that left in parcel {self.source} count as shipped"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), f" that left in parcel {self.source} count as shipped")
 
 
 class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
@@ -326,8 +327,8 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
 
-    def summary(self) -> str:
-        return f"check requested for {format_units(self.units)} ({self.cause})"
+    def _summary(self) -> str:
+        return Text("check requested for ", format_units(self.units), f" ({self.cause})")
 
 
 class ContentsConfirmed(TimelineEvent, frozen=True, kw_only=True):
@@ -336,7 +337,7 @@ class ContentsConfirmed(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "contents confirmed"
 
 
@@ -346,8 +347,8 @@ class UnitsRestored(TimelineEvent, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} back in the parcel"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), " back in the parcel")
 
 
 class UnitsAdded(TimelineEvent, frozen=True, kw_only=True):
@@ -356,8 +357,8 @@ class UnitsAdded(TimelineEvent, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} added to the parcel"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), " added to the parcel")
 
 
 class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -391,9 +392,11 @@ class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
             units = subtract_units(units, [old])
         return replace(self, before=tuple(before), after=tuple(after))
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         pairs = zip(self.before, self.after, strict=True)
-        return ", ".join(f"{format_units([old])} moved from line {old.line} to line {new.line}" for old, new in pairs)
+        return join(
+            ", ", (Text(format_units([old]), f" moved from line {old.line} to line {new.line}") for old, new in pairs)
+        )
 
 
 class LabelOutdated(TimelineEvent, frozen=True, kw_only=True):
@@ -401,7 +404,7 @@ class LabelOutdated(TimelineEvent, frozen=True, kw_only=True):
 
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "the contents changed, so the parcel needs a new label"
 
 
@@ -411,8 +414,8 @@ class UnitsSplitOff(TimelineEvent, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} moved to another parcel"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), " moved to another parcel")
 
 
 class HandOverStarted(TimelineEvent, frozen=True, kw_only=True):
@@ -422,7 +425,7 @@ class HandOverStarted(TimelineEvent, frozen=True, kw_only=True):
     ordinal: int
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"carrier handover requested, key {self.key}"
 
 
@@ -433,7 +436,7 @@ class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"handover rejected by the carrier ({self.code})"
 
 
@@ -452,7 +455,7 @@ class HandedOver(TimelineEvent, frozen=True, kw_only=True):
         """Return whether the shipment was reported, rather than the result of a request to the carrier."""
         return self.key.endswith(":shipped")
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if self.scan_id == COLLECTED:
             return "collected by the customer"
         if self.is_reported() and self.scan_id in {UNTRACKED, ""}:
@@ -467,8 +470,8 @@ class Delivered(TimelineEvent, frozen=True, kw_only=True):
 
     at: datetime
 
-    def summary(self) -> str:
-        return f"delivered at {format_time(self.at)}"
+    def _summary(self) -> str:
+        return Text("delivered at ", self.at)
 
 
 class Undelivered(TimelineEvent, frozen=True, kw_only=True):
@@ -480,7 +483,7 @@ class Undelivered(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
     is_tracked: bool = False
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "lost in transit" if self.fate == "lost" else "returned to the sender"
 
 
@@ -491,7 +494,7 @@ class DeliveryWithdrawn(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "the recorded delivery outcome was wrong"
 
 
@@ -501,8 +504,8 @@ class UnitsTakenOut(TimelineEvent, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} cancelled and removed from the parcel"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), " cancelled and removed from the parcel")
 
 
 class ShortPicked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -523,9 +526,9 @@ class ShortPicked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         """Return the units that could not be found."""
         return subtract_units(self.units, self.intact)
 
-    def summary(self) -> str:
-        rest = f"; the rest of the bundle ({format_units(self.intact)}) removed too" if self.intact else ""
-        return f"{format_units(self.lost())} missing at the warehouse{rest}"
+    def _summary(self) -> str:
+        rest = Text("; the rest of the bundle (", format_units(self.intact), ") removed too") if self.intact else ""
+        return Text(format_units(self.lost()), " missing at the warehouse", rest)
 
 
 class StoodDown(TimelineEvent, frozen=True, kw_only=True):
@@ -534,7 +537,7 @@ class StoodDown(TimelineEvent, frozen=True, kw_only=True):
     reason: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"parcel will not ship ({self.reason})"
 
 
@@ -545,7 +548,7 @@ class LabelRefundStarted(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
     ordinal: int = 1
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label refund requested, key {self.key}"
 
 
@@ -555,7 +558,7 @@ class LabelRefunded(TimelineEvent, frozen=True, kw_only=True):
     key: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "label refunded"
 
 
@@ -566,7 +569,7 @@ class LabelRefundFailed(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label refund rejected ({self.code})"
 
 
@@ -576,7 +579,7 @@ class CallNotDone(TimelineEvent, frozen=True, kw_only=True):
     key: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"an operator confirmed that the call had no effect, key {self.key}"
 
 

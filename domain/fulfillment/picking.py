@@ -129,7 +129,8 @@ class ReportShipped(commands.TimedCommand, frozen=True, kw_only=True):
         """Record the planned shipment. Only a store pickup or a warehouse's own label needs no tracking number."""
         if parcel.open:
             raise CommandRefused(
-                "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"
+                "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later",
+                code="operation_pending",
             )
         key = commands.call_key(parcel, "shipped")
         if not tracking:
@@ -138,7 +139,9 @@ class ReportShipped(commands.TimedCommand, frozen=True, kw_only=True):
             if parcel.buys_label():
                 return [events.HandedOver(key=key, scan_id=events.UNTRACKED, at=self.at)]
             raise CommandRefused(
-                "Orderwright has no label for this parcel, so you must enter the tracking number", field="tracking"
+                "Orderwright has no label for this parcel, so you must enter the tracking number",
+                field="tracking",
+                code="tracking_required",
             )
         handed_over = events.HandedOver(key=key, scan_id=tracking, at=self.at)
         if tracking == parcel.tracking:

@@ -19,6 +19,7 @@ from orderwright.domain.order import events
 from orderwright.domain.order.cancellation import Selection, open_assignments, open_units, select_units
 from orderwright.domain.order.state import Hold, Order, assigned_units, evolve, has_backordered_units, outcome_of
 from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.text import Text, plural
 from orderwright.domain.values import Money, Units, by_line, common_units
 
 Events = Sequence[events.OrderEvent]
@@ -36,7 +37,7 @@ class OrderCommand(Struct, frozen=True, kw_only=True):
 
 def decide(command: OrderCommand, order: Order) -> Events:
     if order.placed is None and not isinstance(command, PlaceOrder):
-        raise CommandRefused("there is no such order")
+        raise CommandRefused("there is no such order", code="not_found")
     return command.decide(order)
 
 
@@ -57,7 +58,9 @@ class PlaceOrder(OrderCommand, frozen=True, kw_only=True):
             return [self.placed]
         if order.placed.content_hash == self.placed.content_hash:
             return []
-        raise CommandRefused("an order with this ID already exists with different content", field="order_id")
+        raise CommandRefused(
+            "an order with this ID already exists with different content", field="order_id", code="order_conflict"
+        )
 
     def _validate_amounts(self) -> None:
         """Check what payments rely on: the lines can be split into parcels and add up to the total."""
@@ -302,7 +305,7 @@ class ChangeShippingAddress(OrderCommand, frozen=True, kw_only=True):
 
     def decide(self, order: Order) -> Events:
         if order.closed or not open_units(order, self.handed_over):
-            raise CommandRefused(_TOO_LATE)
+            raise CommandRefused(_TOO_LATE, code="too_late")
         changed = events.ShippingAddressChanged(
             person=self.person, country=self.country, by=self.by, at=self.at, note=self.note
         )
@@ -311,7 +314,9 @@ class ChangeShippingAddress(OrderCommand, frozen=True, kw_only=True):
 
 def _require_open(order: Order) -> None:
     if order.closed:
-        raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
+        raise CommandRefused(
+            f"the order is closed ({order.closed}), so this change is no longer possible", code="order_closed"
+        )
 
 
 def _release_unnamed(order: Order, reason: events.HoldReason, by: str, at: datetime) -> list[events.HoldReleased]:
@@ -350,7 +355,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         if order.cancellations:  # only shipped units remain, so this repeats an earlier cancellation
             return []
         if order.closed:
-            raise CommandRefused(_TOO_LATE)
+            raise CommandRefused(_TOO_LATE, code="too_late")
         return [_too_late_event(self.reason, self.by, self.at)]
 
     def _request_for_lines(self, order: Order) -> Events:
@@ -361,7 +366,9 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         requested = by_line((*order.cancelling_units, *self.units))
         for line, quantity in sorted(requested.items()):
             if quantity > cancellable[line]:
-                raise CommandRefused(_too_many_units_message(order.placed, line, cancellable[line]), field="line")
+                reason = _too_many_units_message(order.placed, line, cancellable[line])
+                is_known = line in order.placed.lines_by_number()
+                raise CommandRefused(reason, field="line", code="not_cancellable" if is_known else "not_found")
         if order.cancelling and order.is_ending():  # the pending cancellation already includes all units
             return []
         require_whole(order.placed.bundles, self.units)
@@ -419,7 +426,9 @@ def _too_many_units_message(placed: events.OrderPlaced, line: int, cancellable: 
             cancellable //= bundle.components[line - bundle.first].quantity
             line = bundle.line.number
             break
-    return f"line {line} has {cancellable} cancellable unit(s); any others are already cancelled or shipped"
+    return Text(
+        f"line {line} has ", plural(cancellable, "cancellable unit"), "; any others are already cancelled or shipped"
+    )
 
 
 def _too_late_event(reason: events.CancelReason, by: str, at: datetime) -> events.CancellationRefused:

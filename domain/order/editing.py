@@ -13,6 +13,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.cancellation import open_units, select_units
 from orderwright.domain.order.events import EditRequested, OrderEdited, OrderPlaced, SettledElsewhere
 from orderwright.domain.order.state import Order
+from orderwright.domain.text import Text, are, plural
 from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
 
 E = TypeVar("E", OrderPlaced, EditRequested)
@@ -117,7 +118,9 @@ def changed_lines(
     for number, quantity in removed.items():
         kept = lines[number].quantity - cancelled[number]
         if quantity > kept:
-            raise CommandRefused(f"line {number} has {kept} unit(s) that are not cancelled or replaced")
+            raise CommandRefused(
+                Text(f"line {number} has ", plural(kept), " that", are(kept), " not cancelled or replaced")
+            )
     components = component_units(placed.bundles, removed.items())
     units = tuple(replace(item, sku=lines[item.line].sku) for item in components)
     return units, tuple(added)
@@ -125,7 +128,9 @@ def changed_lines(
 
 def _require_editable_line(lines: Mapping[int, OrderLine], number: int) -> None:
     if number not in lines:
-        raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
+        raise CommandRefused(
+            f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}", code="not_found"
+        )
     bundle = lines[number].bundle
     if bundle in lines:
         raise CommandRefused(f"line {number} is a component of a bundle; edit the bundle's line {bundle} instead")

@@ -12,11 +12,11 @@ from orderwright.domain.event_summary_formatting import (
     format_count,
     format_origin,
     format_parcel,
-    format_time,
     format_units,
 )
 from orderwright.domain.personal import Note, Person, Sealed
-from orderwright.domain.values import Money, OrderLine, Units, format_money
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
 EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "out_of_stock", "lost"]
@@ -196,12 +196,12 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         """Return the amount, in minor units, that is paid outside the payment gateway."""
         return sum([part.amount for part in self.settled]) if self.settled else 0
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         lines = self.ordered_lines()
         units = sum(line.quantity for line in lines)
         size = f"{format_count(len(lines), 'line')}, {format_count(units, 'unit')}"
         destination = "for store pickup" if self.service is Service.PICK_UP else f"to {self.country}"
-        return f"{size}, {format_money(self.total)} {destination}, {self.policy}"
+        return Text(f"{size}, ", self.total, f" {destination}, {self.policy}")
 
 
 class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):
@@ -212,7 +212,7 @@ class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):
     reasons: tuple[str, ...]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         result = f"{self.decision}, score {self.score}"
         return f"{result} ({', '.join(self.reasons)})" if self.reasons else result
 
@@ -239,11 +239,11 @@ class HoldPlaced(TimelineEvent, frozen=True, kw_only=True):
         by_rule = self.by == HOLD_RULE_ACTOR and self.reason is HoldReason.BUSINESS_RULE
         return self.note if by_rule and isinstance(self.note, str) else ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         hold = f"{self.name} ({self.reason})" if self.name else str(self.reason)
         if self.until:
-            hold += f" until {format_time(self.until)}"
-        return f"{hold}: {self.rule_reason}" if self.rule_reason else hold
+            hold += Text(" until ", self.until)
+        return Text(hold, f": {self.rule_reason}") if self.rule_reason else hold
 
 
 class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
@@ -257,7 +257,7 @@ class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
     name: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{self.name} ({self.reason}) released" if self.name else f"{self.reason} released"
 
 
@@ -268,14 +268,15 @@ class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
     backorders: tuple[Backorder, ...]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         parcels = [
-            f"{format_units(assignment.units)} {format_origin(assignment.warehouse)}" for assignment in self.assignments
+            Text(format_units(assignment.units), f" {format_origin(assignment.warehouse)}")
+            for assignment in self.assignments
         ]
         waiting = [backorder for backorder in self.backorders if backorder.units.quantity]
-        backordered = [f"{format_units([item.units])} backordered at {item.warehouse}" for item in waiting]
+        backordered = [Text(format_units([item.units]), f" backordered at {item.warehouse}") for item in waiting]
         if parcels or backordered:
-            return "; ".join(parcels + backordered)
+            return join("; ", parcels + backordered)
         return "backorder paused, position kept" if self.backorders else "nothing to ship"
 
 
@@ -289,7 +290,7 @@ class StockReserved(TimelineEvent, frozen=True, kw_only=True):
     since: datetime
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "place in the stock queue reserved"
 
 
@@ -309,9 +310,9 @@ class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defau
     units: tuple[Units, ...] = ()
     is_stock_checked: bool = False
 
-    def summary(self) -> str:
-        subject = f"cancellation of {format_units(self.units)}" if self.units else "cancellation"
-        return f"{subject} requested, reason {self.reason}"
+    def _summary(self) -> str:
+        subject = Text("cancellation of ", format_units(self.units)) if self.units else "cancellation"
+        return Text(subject, f" requested, reason {self.reason}")
 
 
 class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
@@ -326,7 +327,7 @@ class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"too late to cancel; a {self.offered} is offered instead"
 
 
@@ -346,8 +347,8 @@ class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     reduced: tuple[Assignment, ...] = ()
     backorders: tuple[Backorder, ...] = ()
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} cancelled, reason {self.reason}"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), f" cancelled, reason {self.reason}")
 
 
 class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -378,8 +379,8 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
         """Return the appended lines with bundles instead of their components."""
         return ordered_lines(self.lines, self.bundles)
 
-    def summary(self) -> str:
-        return f"edit {self.number} requested: {_format_edit(self.units, self.lines)}"
+    def _summary(self) -> str:
+        return Text(f"edit {self.number} requested: ", _format_edit(self.units, self.lines))
 
 
 class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -404,8 +405,8 @@ class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         """Return the appended lines with bundles instead of their components."""
         return ordered_lines(self.lines, self.bundles)
 
-    def summary(self) -> str:
-        return f"{_format_edit(self.units, self.lines)}; new total {format_money(self.total)}"
+    def _summary(self) -> str:
+        return Text(_format_edit(self.units, self.lines), "; new total ", self.total)
 
 
 class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -427,14 +428,14 @@ class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
             "lost": "it was lost in a database restore",
         }[self.reason]
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"edit {self.number} not applied: {self.explanation()}"
 
 
 def _format_edit(units: tuple[Units, ...], lines: tuple[OrderLine, ...]) -> str:
     added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
     groups = {"removed": units, "added": added}
-    return ", ".join(f"{format_units(group)} {verb}" for verb, group in groups.items() if group)
+    return join(", ", (Text(format_units(group), f" {verb}") for verb, group in groups.items() if group))
 
 
 class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
@@ -444,7 +445,7 @@ class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "payment method changed"
 
 
@@ -464,8 +465,8 @@ class PaidElsewhere(TimelineEvent, frozen=True, kw_only=True):
         """The entry that this payment adds to the order's `settled`."""
         return SettledElsewhere(by="elsewhere", amount=self.amount.amount)
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} paid elsewhere"
+    def _summary(self) -> str:
+        return Text(self.amount, " paid elsewhere")
 
 
 class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
@@ -482,7 +483,7 @@ class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
     note: Note = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"shipping address changed, country {self.country}"
 
 
@@ -505,8 +506,8 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     excludes: Literal["", "warehouse", "skus"] = ""
     waits_at: str = ""
 
-    def summary(self) -> str:
-        return f"{format_units(self.units)} removed from {format_parcel(self.fulfillment_id)}, to be reallocated"
+    def _summary(self) -> str:
+        return Text(format_units(self.units), f" removed from {format_parcel(self.fulfillment_id)}, to be reallocated")
 
 
 class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
@@ -523,9 +524,9 @@ class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
     backorders: tuple[Backorder, ...]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         state = "no longer cancelled, and " if self.was_cancelled else ""
-        return f"{format_units(self.added.units)} {state}added to {format_parcel(self.added.fulfillment_id)}"
+        return Text(format_units(self.added.units), f" {state}added to {format_parcel(self.added.fulfillment_id)}")
 
 
 class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
@@ -534,7 +535,7 @@ class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
     outcome: Outcome
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"closed: {self.outcome.replace('_', ' ')}"
 
 
@@ -544,7 +545,7 @@ class OutcomeCorrected(TimelineEvent, frozen=True, kw_only=True):
     outcome: Outcome
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"outcome corrected: {self.outcome.replace('_', ' ')}"
 
 

@@ -48,7 +48,7 @@ def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list
         known = [hold for hold in order.all_holds if hold.name == name]
         if not known:
             active = f"its holds are {', '.join(order.holds)}" if order.holds else "it is not on hold"
-            raise CommandRefused(f"the order has no hold named {name}; {active}", field="name")
+            raise CommandRefused(f"the order has no hold named {name}; {active}", field="name", code="not_found")
         if reason not in (None, known[-1].reason):
             raise CommandRefused(f"the hold {name} has the reason {known[-1].reason}, not {reason}", field="reason")
         return [order.holds[name]] if name in order.holds else []

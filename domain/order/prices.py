@@ -12,6 +12,7 @@ from msgspec import Struct
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import Fee, OrderPlaced
+from orderwright.domain.text import Part
 from orderwright.domain.values import Money, Units, by_line, subtract_units
 
 
@@ -66,6 +67,7 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     outside_refund: Money | None = None  # the part of a refund that the shop pays outside the gateway
     refunds_difference: bool = False  # the customer has paid more than the total after a cancellation or an edit
     approval: Literal["", "may_wait", "is_unsent"] = ""
+    fact_parts: tuple[tuple[str, tuple[Part, ...]], ...] = ()  # the `Text.parts` of the facts that list lines
 
 
 def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Units] = ()) -> tuple[PricedItem, ...]:

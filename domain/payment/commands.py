@@ -126,7 +126,7 @@ class AskAgain(PaymentCommand, frozen=True, kw_only=True):
 
     def decide(self, payment: Payment) -> Events:
         if payment.open:
-            raise CommandRefused(WAITING_FOR_GATEWAY)
+            raise CommandRefused(WAITING_FOR_GATEWAY, code="operation_pending")
         if not self.always:
             if not (payment.capture_failed or payment.can_collect_nothing()):
                 raise CommandRefused(
@@ -160,7 +160,7 @@ class StartCapture(PaymentCommand, frozen=True, kw_only=True):
         if payment.open:
             if payment.open.fulfillment_id == self.fulfillment_id:
                 return []
-            raise CommandRefused(OPERATION_PENDING)
+            raise CommandRefused(OPERATION_PENDING, code="operation_pending")
         if self.amount.amount > payment.remainder():
             raise CommandRefused(
                 "the amount to capture exceeds the authorized amount of the order's payment", field="amount"
@@ -262,7 +262,7 @@ class StartVoid(PaymentCommand, frozen=True, kw_only=True):
         if pending_operation(payment, "void"):
             return []
         if payment.open:
-            raise CommandRefused(OPERATION_PENDING)
+            raise CommandRefused(OPERATION_PENDING, code="operation_pending")
         ordinal = payment.voids + 1
         return [events.VoidStarted(key=f"{self.order_id}:void:{ordinal}", ordinal=ordinal, at=self.at)]
 

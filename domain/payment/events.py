@@ -7,9 +7,10 @@ from typing import ClassVar, Literal, NamedTuple
 from msgspec import Struct
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_parcel, format_time, format_units
+from orderwright.domain.event_summary_formatting import format_parcel, format_units
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, Units
 
 Operation = Literal["authorize", "capture", "void", "refund"]
 Settlement = Literal["elsewhere", "written_off"]
@@ -58,8 +59,8 @@ class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_def
     at: datetime
     token: str = ""
 
-    def summary(self) -> str:
-        return f"authorization of {format_money(self.amount)} requested, key {self.key}"
+    def _summary(self) -> str:
+        return Text("authorization of ", self.amount, f" requested, key {self.key}")
 
 
 class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -82,12 +83,12 @@ class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True
     one_use: bool = False
     taken: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if self.taken:
-            return f"{format_money(self.amount)} paid at checkout"
+            return Text(self.amount, " paid at checkout")
         if not self.amount.amount:
             return "nothing to authorize"
-        return f"{format_money(self.amount)} authorized until {format_time(self.expires_at)}"
+        return Text(self.amount, " authorized until ", self.expires_at)
 
 
 class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
@@ -97,7 +98,7 @@ class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
 
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "the authorization can no longer be used; a new one is needed"
 
 
@@ -112,8 +113,8 @@ class AuthorizationExpiryEstimated(BasePaymentEvent, frozen=True, kw_only=True):
     expires_at: datetime
     at: datetime
 
-    def summary(self) -> str:
-        return f"the authorization is expected to last until {format_time(self.expires_at)}"
+    def _summary(self) -> str:
+        return Text("the authorization is expected to last until ", self.expires_at)
 
 
 class AuthorizationExpiryWarned(BasePaymentEvent, frozen=True, kw_only=True):
@@ -124,8 +125,8 @@ class AuthorizationExpiryWarned(BasePaymentEvent, frozen=True, kw_only=True):
     expires_at: datetime
     at: datetime
 
-    def summary(self) -> str:
-        return f"the authorization cannot be renewed after {format_time(self.expires_at)}"
+    def _summary(self) -> str:
+        return Text("the authorization cannot be renewed after ", self.expires_at)
 
 
 class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
@@ -138,7 +139,7 @@ class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
     kind: Literal["hard", "soft"]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"declined ({self.code}, {self.kind})"
 
 
@@ -167,10 +168,8 @@ class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     last: bool = False
     along: tuple[ParcelShare, ...] = ()
 
-    def summary(self) -> str:
-        return (
-            f"capture of {format_money(self.amount)} requested for {format_parcel(self.fulfillment_id)}, key {self.key}"
-        )
+    def _summary(self) -> str:
+        return Text("capture of ", self.amount, f" requested for {format_parcel(self.fulfillment_id)}, key {self.key}")
 
 
 class Captured(BasePaymentEvent, frozen=True, kw_only=True):
@@ -184,8 +183,8 @@ class Captured(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} captured for {format_parcel(self.fulfillment_id)}"
+    def _summary(self) -> str:
+        return Text(self.amount, f" captured for {format_parcel(self.fulfillment_id)}")
 
 
 class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -198,7 +197,7 @@ class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"capture for {format_parcel(self.fulfillment_id)} rejected ({self.code})"
 
 
@@ -221,9 +220,9 @@ class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=T
     at: datetime
     repaid: int = 0
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         how = "written off" if self.how == "written_off" else "paid outside the gateway"
-        return f"{format_money(self.amount)} for {format_parcel(self.fulfillment_id)} {how}"
+        return Text(self.amount, f" for {format_parcel(self.fulfillment_id)} {how}")
 
 
 class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
@@ -235,7 +234,7 @@ class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
     ordinal: int
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"void of the remaining authorization requested, key {self.key}"
 
 
@@ -252,8 +251,8 @@ class Voided(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} voided" if self.amount.amount else "unused checkout payment cancelled"
+    def _summary(self) -> str:
+        return Text(self.amount, " voided") if self.amount.amount else "unused checkout payment cancelled"
 
 
 class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -265,7 +264,7 @@ class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"void rejected ({self.code})"
 
 
@@ -299,9 +298,9 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
         """Return the sum of the shares."""
         return sum([share.amount for share in self.shares[1:]], self.shares[0].amount)
 
-    def summary(self) -> str:
-        goods = f" for {format_units(self.units)}" if self.units else ""
-        return f"{format_money(self.total())}{goods} to be refunded, reason {self.reason}"
+    def _summary(self) -> str:
+        goods = Text(" for ", format_units(self.units)) if self.units else ""
+        return Text(self.total(), goods, f" to be refunded, reason {self.reason}")
 
 
 class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
@@ -315,8 +314,8 @@ class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"refund of {format_money(self.amount)} requested, key {self.key}"
+    def _summary(self) -> str:
+        return Text("refund of ", self.amount, f" requested, key {self.key}")
 
 
 class RefundPending(BasePaymentEvent, frozen=True, kw_only=True):
@@ -330,7 +329,7 @@ class RefundPending(BasePaymentEvent, frozen=True, kw_only=True):
     reference: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"refund pending at the provider ({self.reference})"
 
 
@@ -346,8 +345,8 @@ class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} refunded ({self.reference})"
+    def _summary(self) -> str:
+        return Text(self.amount, f" refunded ({self.reference})")
 
 
 class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
@@ -361,7 +360,7 @@ class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"refund rejected ({self.code})"
 
 
@@ -380,8 +379,8 @@ class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
-        return f"refund of {format_money(self.amount)} failed after it was issued ({self.code})"
+    def _summary(self) -> str:
+        return Text("refund of ", self.amount, f" failed after it was issued ({self.code})")
 
 
 class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
@@ -397,9 +396,9 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         outcome = "paid outside the gateway" if self.how == "elsewhere" else "withdrawn"
-        return f"refund of {format_money(self.amount)} {outcome}"
+        return Text("refund of ", self.amount, f" {outcome}")
 
 
 class Disputed(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -418,8 +417,8 @@ class Disputed(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     at: datetime
     payment: str = ""
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} disputed ({self.reason}), {self.reference}"
+    def _summary(self) -> str:
+        return Text(self.amount, f" disputed ({self.reason}), {self.reference}")
 
 
 class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -437,7 +436,7 @@ class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     at: datetime
     refund: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         paid = f", paid by the refund {self.refund}" if self.refund else ""
         return f"dispute {'lost' if self.lost else 'won'}: {self.reference}{paid}"
 
@@ -456,7 +455,7 @@ class FraudAlertOpened(BasePaymentEvent, frozen=True, kw_only=True):
     reason: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"fraud {self.kind} at the provider ({self.reason}), {self.reference}"
 
 
@@ -469,7 +468,7 @@ class FraudAlertClosed(BasePaymentEvent, frozen=True, kw_only=True):
     outcome: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"fraud alert closed ({self.outcome}): {self.reference}"
 
 
@@ -483,7 +482,7 @@ class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
     reason: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"outcome of {self.operation} unknown, key {self.key}"
 
 
@@ -496,7 +495,7 @@ class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
     operation: Operation
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"an operator confirmed that the {self.operation} call had no effect, key {self.key}"
 
 
@@ -508,7 +507,7 @@ class PaymentSyncRequested(BasePaymentEvent, frozen=True, kw_only=True):
     reason: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"payment sync requested ({self.reason})"
 
 
@@ -533,7 +532,7 @@ class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=T
     at: datetime
     unused: tuple[UnusedPayment, ...] = ()
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "payment compared with the provider"
 
 
@@ -555,8 +554,8 @@ class CapturedExternally(BasePaymentEvent, frozen=True, kw_only=True):
     from_authorization: int
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} captured at the provider"
+    def _summary(self) -> str:
+        return Text(self.amount, " captured at the provider")
 
 
 class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
@@ -569,9 +568,9 @@ class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
     expired: bool
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         how = "expired" if self.expired else "released"
-        return f"authorization of {format_money(self.amount)} {how} at the provider"
+        return Text("authorization of ", self.amount, f" {how} at the provider")
 
 
 class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):
@@ -587,8 +586,8 @@ class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} refunded at the provider ({self.reference})"
+    def _summary(self) -> str:
+        return Text(self.amount, f" refunded at the provider ({self.reference})")
 
 
 class ExternalRefundFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -601,8 +600,8 @@ class ExternalRefundFailed(BasePaymentEvent, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"external refund of {format_money(self.amount)} failed ({self.reference})"
+    def _summary(self) -> str:
+        return Text("external refund of ", self.amount, f" failed ({self.reference})")
 
 
 class ReservedKey(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
@@ -632,7 +631,7 @@ class PaymentKeysReserved(BasePaymentEvent, frozen=True, kw_only=True):
     keys: tuple[ReservedKey, ...]
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"keys of lost operations reserved: {', '.join(item.key for item in self.keys)}"
 
 

@@ -12,7 +12,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import commands, events, failed_refunds
 from orderwright.domain.payment.state import Payment, Share
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, Units
 
 
 class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -33,7 +34,8 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         currency = self.amount.currency
         if payment.has_open_dispute():
             raise CommandRefused(
-                "the payment is disputed, so a refund could pay the customer twice; wait until the dispute is decided"
+                "the payment is disputed, so a refund could pay the customer twice; wait until the dispute is decided",
+                code="payment_disputed",
             )
         if remaining <= 0:
             raise CommandRefused(
@@ -42,11 +44,16 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         limit = most_refundable(payment, currency)
         if remaining > limit:
             raise CommandRefused(
-                f"cannot refund {format_money(self.amount)}: only "
-                f"{format_money(replace(self.amount, amount=limit))} is captured and not yet refunded. Cancel units "
-                "that have not shipped instead. Refund any money paid outside the payment gateway separately, for "
-                "example in your gift card system",
+                Text(
+                    "cannot refund ",
+                    self.amount,
+                    ": only ",
+                    replace(self.amount, amount=limit),
+                    " is captured and not yet refunded. Cancel units that have not shipped instead. Refund any money "
+                    "paid outside the payment gateway separately, for example in your gift card system",
+                ),
                 field="amount",
+                code="not_refundable",
             )
         shares = []
         for parcel, refundable in self._sources(payment):
@@ -94,7 +101,7 @@ class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         if operation and operation.ordinal == self.ordinal:
             return []
         if payment.open:
-            raise CommandRefused(commands.OPERATION_PENDING)
+            raise CommandRefused(commands.OPERATION_PENDING, code="operation_pending")
         if share.state == "bounced":
             key = refund_key(parcel, share)
             return [events.RefundRefused(key=key, number=number, fulfillment_id=parcel, code=share.code, at=self.at)]
@@ -173,7 +180,7 @@ class RecordBounced(commands.PaymentCommand, frozen=True, kw_only=True):
                 key=key, number=number, fulfillment_id=parcel, amount=share.amount, code=self.code, at=self.at
             )
             return [bounced]
-        raise CommandRefused("the order has no refund with this reference", field="reference")
+        raise CommandRefused("the order has no refund with this reference", field="reference", code="not_found")
 
 
 class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -189,12 +196,14 @@ class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         refund = payment.refunds.get(self.number)
         if refund is None:
             raise CommandRefused(
-                f"there is no refund {self.number} in this order; check the refund number", field="refund"
+                f"there is no refund {self.number} in this order; check the refund number",
+                field="refund",
+                code="not_found",
             )
         operation = commands.pending_operation(payment, "refund")
         ordinals = {share.ordinal for share in refund.shares.values()}
         if operation and operation.ordinal in ordinals:
-            raise CommandRefused(commands.WAITING_FOR_GATEWAY)
+            raise CommandRefused(commands.WAITING_FOR_GATEWAY, code="operation_pending")
         was_sent = any(share.tries for share in refund.shares.values())
         if self.how == "elsewhere" and refund.may_repeat and not was_sent:
             raise CommandRefused(

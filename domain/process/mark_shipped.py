@@ -172,6 +172,7 @@ def _require_same_shipment(
             f"parcel {number} is already recorded as shipped with {recorded}; if that is wrong, repeat this report "
             "as a correction",
             field="correct",
+            code="correction_required",
         )
 
 

@@ -12,9 +12,11 @@ from msgspec import Struct
 
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import summary_text
 from orderwright.domain.personal import Note
 from orderwright.domain.returns import events
 from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
+from orderwright.domain.text import Text, are, plural
 from orderwright.domain.values import Units, by_line
 
 Events = Sequence[events.ReturnEvent]
@@ -58,19 +60,31 @@ class Open(ReturnCommand, frozen=True, kw_only=True):
             )
         ineligible = "digital, not shipped, in an undelivered parcel or already part of a return"
         if not self.opened.units:
-            raise CommandRefused(f"no unit can be returned: every unit in the order is {ineligible}")
+            raise CommandRefused(
+                f"no unit can be returned: every unit in the order is {ineligible}", code="not_returnable"
+            )
         for units in self.opened.units:
             available = self.available[units.line]
             if units.quantity <= available:
                 continue
             in_returns = sum(item.reserved()[units.line] for item in returns.billed().values())
             if units.quantity <= available + in_returns:
-                cause = f"{in_returns} unit(s) are already returned, refunded or replaced, or are in an open return"
+                cause: str = Text(
+                    plural(in_returns),
+                    are(in_returns),
+                    " already returned, refunded or replaced, or are in an open return",
+                )
             else:
                 cause = f"A unit cannot be returned if it is {ineligible}"
             raise CommandRefused(
-                f"order line {units.line} has {available} eligible unit(s), not {units.quantity}. {cause}",
+                Text(
+                    f"order line {units.line} has ",
+                    plural(available, "eligible unit"),
+                    f", not {units.quantity}. ",
+                    cause,
+                ),
                 field="lines",
+                code="not_returnable",
             )
         return [self.opened]
 
@@ -131,8 +145,13 @@ class Receive(ReturnCommand, frozen=True, kw_only=True):
         for line, quantity in sorted(arrived.items()):
             if quantity > outstanding[line]:
                 raise CommandRefused(
-                    f"cannot receive {quantity} unit(s): return {self.number} expects only {outstanding[line]} more "
-                    f"unit(s) of line {line}; create another return for the extra units",
+                    Text(
+                        "cannot receive ",
+                        plural(quantity),
+                        f": return {self.number} expects only ",
+                        plural(outstanding[line], "more unit"),
+                        f" of line {line}; create another return for the extra units",
+                    ),
                     field="lines",
                 )
         return [
@@ -159,7 +178,9 @@ class Settle(ReturnCommand, frozen=True, kw_only=True):
         if earlier := item.settlement:
             if earlier.resolution == self.settled.resolution and earlier.fee == self.settled.fee:
                 return []
-            raise CommandRefused(f"a return can be settled only once ({earlier.summary()})")
+            raise CommandRefused(
+                Text("a return can be settled only once (", summary_text(earlier), ")"), code="return_already_settled"
+            )
         if item.is_unbilled() and self.settled.resolution is not events.Resolution.NONE:
             raise CommandRefused("the customer has not paid for these goods, so settle the return without a refund")
         if not item.to_settle():

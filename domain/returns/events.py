@@ -9,7 +9,8 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
 from orderwright.domain.shipping import ParcelDetails, describe_cost
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Money, Units
 
 
 class ReturnReason(StrEnum):
@@ -64,11 +65,11 @@ class ReturnRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
     at: datetime
     unbilled: bool = False
 
-    def summary(self) -> str:
-        text = f"return {self.number} requested: {format_units(self.units)}, reason {self.reason}"
+    def _summary(self) -> str:
+        text = Text(f"return {self.number} requested: ", format_units(self.units), f", reason {self.reason}")
         if self.late:
-            return f"{text}, after the return window"
-        return f"{text}, not paid for" if self.unbilled else text
+            return Text(text, ", after the return window")
+        return Text(text, ", not paid for") if self.unbilled else text
 
 
 class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):
@@ -88,9 +89,9 @@ class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         cause = f"parcel {self.parcel} {self.problem}" if self.parcel else "replacement cancelled"
-        return f"return {self.number} opened as a claim: {format_units(self.units)}, {cause}"
+        return Text(f"return {self.number} opened as a claim: ", format_units(self.units), f", {cause}")
 
 
 class ReturnApproved(TimelineEvent, frozen=True, kw_only=True):
@@ -101,7 +102,7 @@ class ReturnApproved(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"return {self.number} approved"
 
 
@@ -113,7 +114,7 @@ class ReturnRejected(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"return {self.number} rejected"
 
 
@@ -125,7 +126,7 @@ class ReturnCancelled(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"return {self.number} cancelled"
 
 
@@ -141,10 +142,10 @@ class ReturnReceived(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         groups = {"restocked": self.restocked, "written off": self.written_off}
-        outcome = "; ".join(f"{format_units(units)} {verb}" for verb, units in groups.items() if units)
-        return f"return {self.number} received at {self.warehouse}: {outcome}"
+        outcome = join("; ", (Text(format_units(units), f" {verb}") for verb, units in groups.items() if units))
+        return Text(f"return {self.number} received at {self.warehouse}: ", outcome)
 
 
 class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
@@ -166,11 +167,11 @@ class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if self.replacement_id:
             return f"return {self.number} settled: replaced by order {decode_id(self.replacement_id)}"
-        outcome = f"refund of {format_money(self.refunded)}" if self.refunded else "no refund"
-        return f"return {self.number} settled: {outcome}"
+        outcome = Text("refund of ", self.refunded) if self.refunded else "no refund"
+        return Text(f"return {self.number} settled: ", outcome)
 
 
 class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
@@ -200,8 +201,8 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
     fee: int = 0
     order_fees: int = 0
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} credited for return {self.number} of order {decode_id(self.order_id)}"
+    def _summary(self) -> str:
+        return Text(self.amount, f" credited for return {self.number} of order {decode_id(self.order_id)}")
 
 
 class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -217,7 +218,7 @@ class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     at: datetime
     parcel_details: tuple[ParcelDetails, ...] = ()
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"replacement for return {self.number} of order {decode_id(self.order_id)}"
 
 
@@ -231,7 +232,7 @@ class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
     by: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"return {self.number} gets a label if it is approved"
 
 
@@ -247,7 +248,7 @@ class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):
     address: int
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"request to {self.operation} the label for return {self.number}, key {self.key}"
 
 
@@ -262,8 +263,8 @@ class ReturnLabelPurchased(TimelineEvent, frozen=True, kw_only=True):
     cost: Money
     at: datetime
 
-    def summary(self) -> str:
-        return f"label for return {self.number}: {self.carrier} {self.tracking}, {describe_cost(self.cost)}"
+    def _summary(self) -> str:
+        return Text(f"label for return {self.number}: {self.carrier} {self.tracking}, ", describe_cost(self.cost))
 
 
 class ReturnLabelRefunded(TimelineEvent, frozen=True, kw_only=True):
@@ -273,7 +274,7 @@ class ReturnLabelRefunded(TimelineEvent, frozen=True, kw_only=True):
     key: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label for return {self.number} refunded"
 
 
@@ -285,7 +286,7 @@ class ReturnLabelFailed(TimelineEvent, frozen=True, kw_only=True):
     code: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"label request for return {self.number} rejected ({self.code})"
 
 
@@ -296,7 +297,7 @@ class ReturnLabelCallNotDone(TimelineEvent, frozen=True, kw_only=True):
     key: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"an operator confirmed that the call had no effect, key {self.key}"
 
 

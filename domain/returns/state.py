@@ -112,7 +112,9 @@ class Returns(Struct, frozen=True, kw_only=True):
     def require(self, number: int) -> Return:
         """Look up a return. Raises `CommandRefused` if it does not exist."""
         if number not in self.by_number:
-            raise CommandRefused(f"there is no return {number} in this order; check the return number", field="number")
+            raise CommandRefused(
+                f"there is no return {number} in this order; check the return number", field="number", code="not_found"
+            )
         return self.by_number[number]
 
     def next_number(self) -> int:

@@ -21,6 +21,7 @@ from orderwright.domain.stock.events import (
     StockTransferred,
 )
 from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
+from orderwright.domain.text import Text, plural
 
 
 class StockCommand(Struct, frozen=True, kw_only=True):
@@ -67,7 +68,11 @@ class Allocate(StockCommand, frozen=True, kw_only=True):
         if self.quantity <= 0:
             raise CommandRefused("must be at least 1", field="quantity")
         if self.quantity > stock.unallocated():
-            raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
+            raise CommandRefused(
+                "not enough in stock to allocate this quantity to the order",
+                field="quantity",
+                code="insufficient_stock",
+            )
         return [StockAllocated(fulfillment_id=self.fulfillment_id, order_id=self.order_id, quantity=self.quantity)]
 
 
@@ -125,6 +130,7 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
             raise CommandRefused(
                 f"not enough stock to ship the parcel: only {stock.on_hand} on hand, {allocated} to ship",
                 field="quantity",
+                code="insufficient_stock",
             )
         return [StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated)] if allocated else []
 
@@ -142,8 +148,11 @@ class Adjust(StockCommand, frozen=True, kw_only=True):
             return []
         if stock.on_hand + self.quantity < stock.allocated:
             raise CommandRefused(
-                f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
+                Text(
+                    "the stock on hand cannot fall below the ", plural(stock.allocated), " already allocated to orders"
+                ),
                 field="quantity",
+                code="insufficient_stock",
             )
         return [StockAdjusted(quantity=self.quantity, reason=self.reason, by=self.by, at=self.at)]
 
@@ -168,8 +177,11 @@ class Expect(StockCommand, frozen=True, kw_only=True):
             raise CommandRefused(f"{self.delivery} is already expected; give the transfer a new ID", field="delivery")
         if before and before.origin and self.quantity != before.quantity:
             raise CommandRefused(
-                f"delivery {self.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
-                "date can change; receive what arrives and cancel the rest",
+                Text(
+                    f"delivery {self.delivery} is a transfer of ",
+                    plural(before.quantity),
+                    f" from {before.origin}, so only its date can change; receive what arrives and cancel the rest",
+                ),
                 field="quantity",
             )
         outstanding = max(0, self.quantity - self.received)
@@ -209,9 +221,13 @@ class TransferOut(StockCommand, frozen=True, kw_only=True):
         free = max(0, stock.available())
         if self.quantity > free:
             raise CommandRefused(
-                f"cannot transfer {self.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not "
-                "needed for orders",
+                Text(
+                    "cannot transfer ",
+                    plural(self.quantity),
+                    f": {stock.on_hand} are on hand, and {free} of them are not needed for orders",
+                ),
                 field="quantity",
+                code="insufficient_stock",
             )
         return [
             StockTransferred(

@@ -11,7 +11,6 @@ from datetime import datetime
 from msgspec import Struct
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.stock.events import (
     StockAdjusted,
     StockCounted,
@@ -21,6 +20,7 @@ from orderwright.domain.stock.events import (
     StockTransferred,
     movements,
 )
+from orderwright.domain.text import Text, plural
 
 LARGE_LOSS = 20  # a loss of more units needs confirmation if it is also more than half of the stock
 LARGE_GAIN = 100  # a gain of this many units needs confirmation if the stock also grows by the factor below
@@ -82,7 +82,7 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     arrived = ""
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
-            raise CommandRefused(f"a later count, of {format_time(event.counted_at)}, is already recorded", field="at")
+            raise CommandRefused(Text("a later count, of ", event.counted_at, ", is already recorded"), field="at")
         # A shipment has no time of its own. The other events without one move no stock.
         happened_at = recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)
         if happened_at <= at:
@@ -94,7 +94,7 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
             since["adjusted"] -= event.difference
     if counted + since.total() < 0:
         raise CommandRefused(
-            f"{counted} unit(s) were counted, but {-since.total()} have left the stock since; count again",
+            Text(plural(counted), f" were counted, but {-since.total()} have left the stock since; count again"),
             field="quantity",
         )
     recorded = on_hand - since.total()

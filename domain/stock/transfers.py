@@ -22,6 +22,7 @@ from orderwright.domain.stock.events import (
     StockReceived,
     StockTransferred,
 )
+from orderwright.domain.text import Text, product
 
 
 @dataclass(slots=True, kw_only=True)
@@ -116,4 +117,4 @@ class Transfer:
 
 def count_notice(sku: str, warehouse: str) -> str:
     """Explain a `StockCountRequested` to the operator whose command caused it."""
-    return f"the stock of {sku} at {warehouse} may now be too high, so count it there"
+    return Text("the stock of ", product(sku), f" at {warehouse} may now be too high, so count it there")

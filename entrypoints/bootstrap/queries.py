@@ -72,6 +72,7 @@ class Queries:
             stall=self._stall,
             projections=self.projection_status,
             overdue=self.overdue_deliveries,
+            known_skus=self.products.known,
             payment_url=self._settings.payment_url,
             suppliers=suppliers_by_sku(warehouse_setups(self._settings)),
             store=self._storage.store(),

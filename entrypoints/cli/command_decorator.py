@@ -20,13 +20,15 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from orderwright.application.time_input import parse_seconds
-from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.errors import CommandRefused, OrderwrightError
+from orderwright.domain.text import values_of
 from orderwright.entrypoints.cli import exit_codes
 from orderwright.entrypoints.cli.app import Command, Group
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.output import Format, Row, cell, emit_object, emit_rows
 
 if TYPE_CHECKING:
+    from orderwright.application.commands.result import CommandResult
     from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -96,6 +98,7 @@ class Cli:
     has_result: bool = False
     key: str = ""
     dry_run: bool = False
+    json: bool = False  # the option of the commands that change orders or stock
     with_parent: bool = False
 
     @cached_property
@@ -168,6 +171,11 @@ class Cli:
         else:
             emit_rows((dict(zip(columns, row, strict=True)) for row in rows), columns, output_format)
 
+    def outcome(self, outcome: "CommandResult | CommandRefused", *, row: str | None = None) -> None:
+        """With --json, write the outcome of a change as one line. `row` names its place in a file or list."""
+        if self.json:
+            emit_object({"row": row, **_outcome_fields(outcome)}, "json")
+
     def use_dev_simulator(self) -> None:
         """Use the simulator of a running `orderwright dev` if no gateway is configured."""
         from orderwright.entrypoints.demo.data_directory import dev_simulator_url
@@ -238,7 +246,11 @@ def _with_shared_options(
 
         def validate_and_run() -> int | None:
             _reject_passwords(flags)
-            return function(cli, **{parameter.name: _argument(parameter, values) for parameter in declared})
+            try:
+                return function(cli, **{parameter.name: _argument(parameter, values) for parameter in declared})
+            except CommandRefused as error:
+                cli.outcome(error)
+                raise
 
         _run_and_exit(validate_and_run)
 
@@ -267,6 +279,20 @@ def _argument(parameter: inspect.Parameter, values: Mapping[str, Any]) -> object
     if members := _group_members(parameter):
         return parameter.annotation(**{member.name: values[member.name] for member in members})
     return values[parameter.name]
+
+
+def _outcome_fields(outcome: "CommandResult | CommandRefused") -> dict[str, object]:
+    if isinstance(outcome, CommandRefused):
+        details = {"reason": outcome.reason, "field": outcome.field, "values": outcome.values}
+        return {"status": "refused", "code": outcome.code, **details}
+    return {
+        "status": outcome.status,
+        "code": "too_late" if outcome.status == "too_late" else None,
+        "effect": outcome.effect,
+        "awaited": outcome.awaited,
+        "notice": outcome.notice,
+        "values": values_of(outcome.notice),
+    }
 
 
 def _reject_passwords(flags: Mapping[str, str]) -> None:

@@ -22,7 +22,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, Usage, usage_errors
 from orderwright.entrypoints.cli.output import progress
 from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
-from orderwright.entrypoints.cli.write_commands import DRY_RUN_OPTION, WRITE_OPTIONS, report
+from orderwright.entrypoints.cli.write_commands import KEYLESS_WRITE_OPTIONS, WRITE_OPTIONS, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.stock_command import StockCommand
@@ -90,7 +90,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
         return _execute(cli, runtime, commands)
 
 
-@command(app, "transfer", options=DRY_RUN_OPTION)
+@command(app, "transfer", options=KEYLESS_WRITE_OPTIONS)
 def transfer(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -233,6 +233,7 @@ def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -
     with progress("SKUs recorded") as show:
         for number, part in enumerate(parts):
             result = execute(part, dry_run=cli.dry_run)
+            cli.outcome(result)
             changed += len(result.effect.incoming)
             for change in (*result.effect.stock, *result.effect.incoming) if cli.dry_run else ():
                 cli.echo(str(change))

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.core.attention_item import Condition, Item, Kind
+from orderwright.domain.text import Text, join, values_of
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -87,6 +87,7 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
         "currency": item.amount.currency if item.amount else None,
         "problem": item.problem,
         "action": item.action,
+        "values": values_of(item.problem, item.action),
         "command": item.command,
         "actions": [
             {"name": action.name.value, "when": action.when and action.when.value, "command": action.command}
@@ -98,9 +99,9 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
 def print_items(cli: Cli, rows: list[dict[str, Any]]) -> None:
     """Print each item on several lines, because a table would truncate its commands."""
     for row in rows:
-        since = f"since {format_time(row['since'])}" if row.get("since") else ""
-        title = "  ".join(filter(None, [row.get("order_id"), row["item"], since]))
-        texts = [in_time_zone(cli.settings.zone, text) for text in (title, f"{row['problem']}. {row['action']}")]
+        since = Text("since ", row["since"]) if row.get("since") else ""
+        title = join("  ", filter(None, [row.get("order_id"), row["item"], since]))
+        texts = [in_time_zone(cli.settings.zone, text) for text in (title, Text(row["problem"], ". ", row["action"]))]
         lines = [*texts, *command_lines(row)]
         print("\n  ".join(map(cell, lines)))
 

@@ -4,6 +4,7 @@ import re
 import shlex
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -75,6 +76,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     With --line, backordered units are cancelled before allocated ones. The customer pays for the remaining units, with
     prorated tax and discount, plus shipping if anything ships.
     """
+    from orderwright.application.commands.result import CommandResult, Status
     from orderwright.application.orders.commands import CancelOrder
 
     if (order_id is None) == (file is None):
@@ -91,7 +93,9 @@ def cancel(  # noqa: PLR0913 - one parameter per option
         before = handler.load_order(encoded).view.order.cancellations
         result = apply(cli, runtime, request)
         if result.applied:
-            return _wait_for_cancellation(cli, handler, encoded, before)
+            code = _wait_for_cancellation(cli, handler, encoded, before)
+            cli.outcome(CommandResult(status=Status.TOO_LATE) if code == REFUSED else replace(result, awaited=()))
+            return code
     return report(cli, request, result)
 
 

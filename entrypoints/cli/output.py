@@ -78,14 +78,16 @@ def cell(value: object) -> str:
 
 
 def in_time_zone(zone: tzinfo, text: str) -> str:
-    """Convert the UTC times in a text that Orderwright wrote, such as `2026-12-26 23:53 UTC`."""
+    """Return a `Text` with its times in the shop's time zone."""
+    from orderwright.domain.text import TextValue, Wording, render
 
-    def convert(match: re.Match[str]) -> str:
-        with suppress(ValueError, OverflowError):  # not a day of the calendar, or the end of the year 9999
-            return f"{datetime.fromisoformat(match[1]).replace(tzinfo=UTC).astimezone(zone):%Y-%m-%d %H:%M %Z}"
-        return match[0]
+    def spell(value: TextValue | Wording) -> str:
+        if isinstance(value, TextValue) and value.time:
+            with suppress(OverflowError):  # the end of the year 9999
+                return f"{value.time.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+        return value.text
 
-    return re.sub(r"([0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}) UTC\b", convert, text)
+    return render(text, spell)
 
 
 def relative_time(at: datetime, now: datetime | None = None) -> str:

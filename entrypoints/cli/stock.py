@@ -26,7 +26,7 @@ from orderwright.entrypoints.cli.arguments import (
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command, group
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import (
-    DRY_RUN_OPTION,
+    KEYLESS_WRITE_OPTIONS,
     WRITE_OPTIONS,
     apply,
     describe,
@@ -63,7 +63,7 @@ def positive_units(text: str) -> int:
     return units
 
 
-@command(app, "receive", options=DRY_RUN_OPTION)
+@command(app, "receive", options=KEYLESS_WRITE_OPTIONS)
 def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -125,6 +125,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     if cli.dry_run or not result.applied:
         duplicate = f"delivery {delivery} was already recorded{_FURTHER_PART}"
         return report(cli, request, result, duplicate=duplicate)
+    cli.outcome(result)
     remarks = [*map(str, result.effect.incoming), *filter(None, [result.notice])]
     cli.echo("; ".join([f"received {quantity} of {sku} at {warehouse}", *remarks]))
     if window_s and (orders := result.effect.other_orders):
@@ -152,6 +153,7 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> i
         check_warehouses(cli, runtime, rows)
         for batch in parts:
             result = apply(cli, runtime, batch)
+            cli.outcome(result)
             earlier -= len(result.effect.stock)
             for change in result.effect.stock if cli.dry_run else ():
                 cli.echo(str(change))

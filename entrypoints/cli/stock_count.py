@@ -23,6 +23,7 @@ from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import MAX_MESSAGES, WRITE_OPTIONS
 
 if TYPE_CHECKING:
+    from orderwright.application.commands.result import CommandResult
     from orderwright.application.stock.count_batches import CountedSku
 
 _OPTIONS = {"confirm": " with --yes", "packed_included": " with --packed included or --packed excluded"}
@@ -93,7 +94,10 @@ def count(  # noqa: PLR0913 - one parameter per option
             run.review(counts, show)
         if (doubt := run.doubt()) and not yes:
             if not cli.dry_run:
-                raise CommandRefused(f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes")
+                raise CommandRefused(
+                    f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes",
+                    code="confirmation_required",
+                )
             cli.echo(f"warning: {doubt}, so they need --yes")
         with progress("SKUs recorded") as show:
             run.record(show, dry_run=cli.dry_run)
@@ -129,10 +133,21 @@ def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow
     return merged, bool(negative)
 
 
+def _result(sku: "CountedSku") -> "CommandResult":
+    from orderwright.application.commands.result import CommandResult, Effect, Status, StockChange
+
+    if sku.is_repeat:
+        return CommandResult(status=Status.DUPLICATE)
+    changes = (StockChange(sku.command.warehouse, sku.command.sku, sku.difference),) if sku.difference else ()
+    effect = Effect(stock=changes, other_orders=tuple(sku.losing_orders))
+    return CommandResult(status=Status.APPLIED, effect=effect, notice=sku.notice)
+
+
 def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]") -> None:
     """Print every skipped SKU and every order that loses units. Only a dry run prints every other change."""
     others = 0
     for row, sku in zip(rows, skus, strict=True):
+        cli.outcome(sku.refusal or _result(sku), row=row.location or None)
         is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_warning))
         if sku.refusal or sku.losing_orders or (is_notable and (cli.dry_run or (others := others + 1) <= MAX_MESSAGES)):
             prefix = f"{row.location}: " if row.location else "dry run: " if cli.dry_run else ""

@@ -33,8 +33,9 @@ Key = Annotated[
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
 Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
-DRY_RUN_OPTION = {"dry_run": DryRun}
-WRITE_OPTIONS = {"key": Key, "dry_run": DryRun}
+Json = Annotated[bool, typer.Option("--json", help="also print each result or refusal as one line of JSON")]
+KEYLESS_WRITE_OPTIONS = {"dry_run": DryRun, "json": Json}
+WRITE_OPTIONS = {"key": Key, **KEYLESS_WRITE_OPTIONS}
 
 MAX_MESSAGES = 20
 
@@ -126,6 +127,7 @@ def report(cli: Cli, command: "OrderCommand | StockCommand", result: "CommandRes
     subject = command.order_id if isinstance(command, OrderCommand) else f"{command.sku} at {command.warehouse}"
     text = describe(command.operation, result, dry_run=cli.dry_run, duplicate=duplicate)
     cli.echo(f"{'dry run: ' if cli.dry_run else ''}{subject}: {text}")
+    cli.outcome(result)
     return REFUSED if result.status == "too_late" else OK
 
 
@@ -170,8 +172,10 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
             try:
                 result = execute(row)
             except CommandRefused as error:
+                cli.outcome(error, row=label(row))
                 message, failed = str(error), True
             else:
+                cli.outcome(result, row=label(row))
                 failed = result.status == "too_late"
                 applied += result.applied
                 unchanged += not (result.applied or failed)

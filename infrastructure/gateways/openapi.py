@@ -167,7 +167,7 @@ def _errors(*statuses: str) -> JsonObject:
 
 
 def _error_response(status: str, description: str, schema: JsonObject) -> JsonObject:
-    headers = {"headers": _RETRY_AFTER} if "later" in description else {}
+    headers = {"headers": _RETRY_AFTER} if status in {"401", "429"} else {}
     body = {} if status == "default" else _json(schema)
     return {"description": description, **headers, **body}
 

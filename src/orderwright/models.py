@@ -27,6 +27,7 @@ from orderwright.application.returns.queries import ReturnEntry as ReturnEntry
 from orderwright.application.returns.queries import ReturnLine as ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch as PrintBatch
 from orderwright.application.shipping.batch_types import SkippedParcel as SkippedParcel
+from orderwright.domain.text import TextValue as TextValue
 
 if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
     __all__ = [name for name in dir() if not name.startswith("_")]

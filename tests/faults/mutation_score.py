@@ -45,7 +45,7 @@ TESTS = """
     integration/application/stock integration/domain/process/test_whole_order.py faults/recovery/test_custom_steps.py
     faults/recovery/test_providers.py
 """
-TEXT_METHODS = {"summary", "__str__"}
+TEXT_METHODS = {"_summary", "__str__"}
 
 
 @dataclass(frozen=True)

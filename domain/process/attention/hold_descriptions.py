@@ -14,7 +14,7 @@ from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, stored_order_text
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
@@ -33,7 +33,7 @@ from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.returns import compensation_advice, found_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text, join, product
 
 
 def hold_label(hold: Hold) -> str:
@@ -54,7 +54,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     in_shop = view.process.shop.last_read
     if in_shop and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:  # the shop connector names its holds
         causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
-        return f"the order is {in_shop.reason}" if name == STATUS_HOLD and in_shop.reason else causes.get(name, "")
+        cause = f"the order is {in_shop.reason}" if name == STATUS_HOLD and in_shop.reason else causes.get(name, "")
+        return stored_order_text(view, cause)
     if name == found_parcels.HOLD_NAME and found_parcels.has_original_arrived(view):
         return "the parcel that this order replaces has arrived after all"
     if hold.rule_reason or not _is_identified_by_reason(hold):  # `rule_reason` comes from the shop's hold rule
@@ -66,12 +67,12 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
         return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
     if reason is HoldReason.PAYMENT_REVIEW:
         refunded = payment.refunded_externally(total.currency)
-        cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
-        return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
+        cause = Text(total, " ordered, ", _format(view, balance(view).received), " paid")
+        return cause + (Text(", ", _format(view, refunded), " refunded at the provider") if refunded else "")
     if reason is HoldReason.NO_WAREHOUSE:
         return _lack_of_warehouse(view)
     if reason is HoldReason.RECOVERY:
-        return "; ".join(view.process.recovery.doubts)
+        return stored_order_text(view, "; ".join(view.process.recovery.doubts))
     if reason is HoldReason.INCORRECT_ADDRESS:
         return "; ".join(_refused_labels(view))
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
@@ -133,7 +134,7 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)
         effect = "ships the goods and charges" if cancel else "charges"
-        advice += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
+        advice += Text(f" Releasing it {effect} ", _format(view, due) if due else "nothing more", ".")
     return advice, (release, *cancel)
 
 
@@ -149,9 +150,14 @@ def _advice_after_refund(view: OrderView, name: str, release: Action, unpaid: in
     if not unpaid:
         return None
     if name == HoldReason.PAYMENT_REVIEW and _is_small_refund(view, unpaid):
-        advice = f"The refund of {_format(view, unpaid)} is less than any item costs. Release the order, or cancel it."
+        advice = Text(
+            "The refund of ", _format(view, unpaid), " is less than any item costs. Release the order, or cancel it."
+        )
         return advice, (release, cancel)
-    return f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid.", (cancel, override)
+    return Text("Cancel the order, or release it to ship goods worth ", _format(view, unpaid), " unpaid."), (
+        cancel,
+        override,
+    )
 
 
 def _has_given_up_payment(view: OrderView, name: str) -> bool:
@@ -179,17 +185,17 @@ def _is_identified_by_reason(hold: Hold) -> bool:
 def _payment_failure(view: OrderView) -> str:
     payment = view.payment
     due = amount_due(view)
-    amount = f", and {format_money(due.amount)} is due" if due else ""
+    amount = Text(", and ", due.amount, " is due") if due else ""
     if not payment.declined:
-        return f"the authorization has ended{amount}" if due else ""
+        return Text("the authorization has ended", amount) if due else ""
     code = payment.decline_codes[payment.authorizations]
     if code in UNVERIFIED:
         return f"the customer may have paid, but the payment cannot be verified ({code_in_words(code)})"
     if code == "payment_of_another_order":
-        return f"its payment belongs to another order{amount}"
+        return Text("its payment belongs to another order", amount)
     if due and due.has_expired:
-        return f"the authorization expired and could not be renewed ({code_in_words(code)}){amount}"
-    return f"the payment was declined ({code_in_words(code)}){amount}"
+        return Text(f"the authorization expired and could not be renewed ({code_in_words(code)})", amount)
+    return Text(f"the payment was declined ({code_in_words(code)})", amount)
 
 
 def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]) -> Advice:
@@ -208,12 +214,12 @@ def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]
 
 def _lack_of_warehouse(view: OrderView) -> str:
     causes = [
-        f"{warehouse} lacks {decode_id(sku)}" if sku else f"{warehouse} refused the parcel"
+        Text(f"{warehouse} lacks ", product(decode_id(sku))) if sku else f"{warehouse} refused the parcel"
         for warehouse, sku in dict.fromkeys(view.order.excluded)
     ]
     if not causes:
         return "the order has a SKU that no warehouse may supply for it"
-    return f"{', '.join(causes)}, and no other warehouse has the goods"
+    return join(", ", causes) + ", and no other warehouse has the goods"
 
 
 def _label_advice(view: OrderView, release: Action) -> Advice:
@@ -263,16 +269,19 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     due = to_charge(view, value_remaining(view).amount)
     charge = _format(view, due) if due else "nothing more"
     if not view.has_unshipped_goods():
-        return f"Nothing is left to ship or cancel, so release the order. That charges {charge}.", (release,)
+        return Text("Nothing is left to ship or cancel, so release the order. That charges ", charge, "."), (release,)
     released = "all its holds" if len(view.order.holds) > 1 else "it"
-    effect = f"Releasing {released} ships the remaining goods and charges {charge}."
+    effect: str = Text(f"Releasing {released} ships the remaining goods and charges ", charge, ".")
     if due and view.payment.can_collect_nothing():
-        effect = (
-            "Its authorization has ended, so the goods ship only if you release all holds and a new authorization of "
-            f"{charge} succeeds."
+        effect = Text(
+            "Its authorization has ended, so the goods ship only if you release all holds and a new authorization of ",
+            charge,
+            " succeeds.",
         )
     if unpaid := funding(view, value_remaining(view).amount).unpaid:
-        effect += f" {_format(view, unpaid)} of their price has gone back, so first cancel any goods that this was for."
+        effect += Text(
+            " ", _format(view, unpaid), " of their price has gone back, so first cancel any goods that this was for."
+        )
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):
@@ -281,7 +290,7 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     if shipped:
         return _unrecorded_shipment_advice(view, shipped, unshipped, release)
     if not view.can_cancel():
-        return f"Nothing is left to cancel, so release the order. {effect}", (release,)
+        return Text("Nothing is left to cancel, so release the order. ", effect), (release,)
     # A report comes before a cancellation, which would refund the goods that have left.
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
@@ -291,9 +300,11 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
             "Then report any goods that have left as shipped."
         )
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a void or refund suggests a cancellation
-        advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
+        advice = Text(f"{if_left} If the order was cancelled after the backup, cancel it again. ", effect)
         return advice, (*reports, cancel, release)
-    advice = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
+    advice = Text(
+        f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. ", effect
+    )
     return advice, (release, repeat_edit, *reports, cancel)
 
 
@@ -344,10 +355,16 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
     goods = "ships the old goods"
     if unrecorded_parcels(view):
         goods = "records the old goods as shipped" if have_all_goods_left(view) else "asks which old goods have left"
-    money = f"refunds {_format(view, refund)}" if refund else f"charges {_format(view, to_charge(view, value))}"
-    advice = (
-        f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "
-        f"any other lost change. Then release the order. A release without the edit {goods} and {money}."
+    money = (
+        Text("refunds ", _format(view, refund)) if refund else Text("charges ", _format(view, to_charge(view, value)))
+    )
+    advice = Text(
+        f"Edit {number} was lost, and the customer has paid ",
+        paid,
+        " for it. Repeat that edit without a new payment, and any other lost change. Then release the "
+        f"order. A release without the edit {goods} and ",
+        money,
+        ".",
     )
     repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
@@ -374,4 +391,4 @@ def _label_problems(view: OrderView) -> Iterator[str]:
 
 
 def _format(view: OrderView, amount: int) -> str:
-    return format_money(view.money(amount))
+    return Text(view.money(amount))

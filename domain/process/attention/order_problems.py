@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from orderwright.domain.event_summary_formatting import format_time, format_units
+from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.attention_item import (
@@ -35,7 +35,7 @@ from orderwright.domain.process.shipping import goods_checks
 from orderwright.domain.process.shipping.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.shops import attention as shops
 from orderwright.domain.process.shops.changes import open_conflicts
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text
 
 Rule = Callable[[OrderView], Iterable[Item]]
 
@@ -101,7 +101,7 @@ def _unpaid_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.UNPAID,
             key="unpaid",
             tag="sent, not paid",
-            problem=f"Goods worth {format_money(amount)} shipped, but the payment failed",
+            problem=Text("Goods worth ", amount, " shipped, but the payment failed"),
             action=advice,
             actions=actions,
             amount=amount,
@@ -117,7 +117,7 @@ def _unpaid_advice(view: OrderView, numbers: Sequence[int]) -> Advice:
             advice = "Reship that before you collect the amount"
             if view.is_erased:
                 advice = "Do not collect the amount for that"
-            words = f"Parcel {number} lacked {format_units(lacking)}. {advice}."
+            words = Text(f"Parcel {number} lacked ", format_units(lacking), f". {advice}.")
             return compensation_advice.for_check(view, words, (reship, refund))
     start = "Record" if view.is_erased else "Charge again, record"
     return f"{start} a payment made elsewhere, or write it off.", payments.collect_actions(view)
@@ -164,9 +164,9 @@ def _hold_items(view: OrderView) -> Iterator[Item]:
             continue  # the check is listed, and its answer releases the hold
         problem = f"On hold ({hold_label(hold)})"
         if cause := hold_cause(view, name):
-            problem += f": {cause}"
+            problem += Text(": ", cause)
         if hold.until and view.has_unshipped_goods():
-            problem += f"; unshipped units will be cancelled at {format_time(hold.until)}"
+            problem += Text("; unshipped units will be cancelled at ", hold.until)
         advice, actions = hold_advice(view, name)
         yield Item(
             kind=Kind.HOLD,

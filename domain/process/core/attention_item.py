@@ -12,10 +12,11 @@ from enum import StrEnum, auto
 
 from msgspec import Struct
 
-from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import EarlierRefunds
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.values import Money, Units, major_units
 
 
@@ -216,7 +217,7 @@ class Kind(StrEnum):
 
 
 class Item(Struct, frozen=True, kw_only=True):
-    """One problem of an order. The texts contain no personal data.
+    """One problem of an order. The texts carry their values (see `Text`), and contain no personal data.
 
     `key` identifies the occurrence within the order. Dismissals store it, so its format must never change. `tag` is the
     short form for order lists. `action` is the next step in words, and `actions` are the ways to take it. For money
@@ -250,6 +251,11 @@ def after_erasure(order_id: str, words: str, actions: tuple[Action, ...]) -> Adv
         return words, actions
     words += " The customer's data was erased, so you can no longer charge the customer, ship goods or buy a label."
     return words, possible or (Action(ActionName.SHOW_ORDER, order_id),)
+
+
+def stored_order_text(view: OrderView, sentence: str) -> str:
+    """Restore the values of a sentence that one of the order's events stores."""
+    return stored_text(sentence, (decode_id(line.sku) for line in view.placed.lines_by_number().values()))
 
 
 def dismiss_action(view: OrderView, key: str) -> Action:

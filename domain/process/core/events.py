@@ -13,7 +13,8 @@ from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.shop_connection import ShopEvent
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, Units
 
 Debt = Literal["outside", "overpayment", "external_refund"]
 """Why the shop owes money: an outside payment must be returned, the customer overpaid, or an external refund failed."""
@@ -39,7 +40,7 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
         code = self.unsent_reason()
         return "" if code == "no_address" else code
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if code := self.unsent_reason():
             return f"customer email not sent ({code})"
         if self.step is Step.DELIVER:
@@ -62,7 +63,7 @@ class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
     unknown: bool = False
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{_format_job(self)} failed after {format_count(self.attempts, 'attempt')}"
 
 
@@ -78,7 +79,7 @@ class StepRetried(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{_format_job(self)} retried manually"
 
 
@@ -97,7 +98,7 @@ class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{_format_job(self)} discarded manually"
 
 
@@ -113,7 +114,7 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{_format_job(self)} restored manually"
 
 
@@ -129,7 +130,7 @@ class ServiceMessageReceived(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"message in the response to {_format_job(self)}"
 
 
@@ -140,8 +141,10 @@ class DelayEmailPrepared(TimelineEvent, frozen=True, kw_only=True):
     expected_on: date | None
     at: datetime
 
-    def summary(self) -> str:
-        return f"delay email prepared, {f'stock expected on {self.expected_on}' if self.expected_on else 'no date'}"
+    def _summary(self) -> str:
+        return Text(
+            "delay email prepared, ", Text("stock expected on ", self.expected_on) if self.expected_on else "no date"
+        )
 
 
 class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
@@ -152,7 +155,7 @@ class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{self.item} dismissed from the needs-attention list"
 
 
@@ -163,7 +166,7 @@ class CommentAdded(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "comment added"
 
 
@@ -202,7 +205,7 @@ class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     at: datetime
     needs_review: bool = True
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"{self.change.label} in the shop"
 
 
@@ -222,8 +225,8 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} to be refunded outside the gateway, reason {self.reason}"
+    def _summary(self) -> str:
+        return Text(self.amount, f" to be refunded outside the gateway, reason {self.reason}")
 
 
 class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -247,8 +250,8 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
     at: datetime
     notify: bool = False
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} owed ({self.debt}) recorded as settled"
+    def _summary(self) -> str:
+        return Text(self.amount, f" owed ({self.debt}) recorded as settled")
 
 
 class RecoveryRequested(TimelineEvent, frozen=True, kw_only=True):
@@ -256,7 +259,7 @@ class RecoveryRequested(TimelineEvent, frozen=True, kw_only=True):
 
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return "comparing with the providers after a database restore or failover"
 
 
@@ -277,7 +280,7 @@ class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
     unrecorded: tuple[str, ...] = ()
     shipped: tuple[int, ...] = ()
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"the providers show: {'; '.join(self.found)}" if self.found else "the providers show no lost calls"
 
 

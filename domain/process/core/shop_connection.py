@@ -7,7 +7,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.values import Money, Units, format_money
+from orderwright.domain.stored_text import stored_text
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money, Units
 
 STATUS_HOLD = "shop-status"
 """The hold that lasts while the shop's status forbids shipping, or while an edit from the shop waits for another."""
@@ -89,10 +91,10 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     restocked: tuple[ShopLine, ...] = ()
     successor: str = ""
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         if self.successor:
             return f"restored in the shop {self.shop}, and continued as order {self.successor}"
-        return f"read from the shop {self.shop}: {self.reason or self.status}"
+        return Text(f"read from the shop {self.shop}: ", stored_text(self.reason) or self.status)
 
 
 class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -108,8 +110,8 @@ class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     at: datetime
     total_tax: int | None = None
 
-    def summary(self) -> str:
-        return f"{format_money(self.amount)} refunded in the shop"
+    def _summary(self) -> str:
+        return Text(self.amount, " refunded in the shop")
 
 
 class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
@@ -120,7 +122,7 @@ class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
     tracking: str
     at: datetime
 
-    def summary(self) -> str:
+    def _summary(self) -> str:
         return f"parcel {self.parcel} {'is recorded in' if self.shipment else 'will not be reported to'} the shop"
 
 
@@ -139,8 +141,8 @@ class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaul
     is_shipped: bool = False
     is_payment_in_doubt: bool = False
 
-    def summary(self) -> str:
-        return self.description
+    def _summary(self) -> str:
+        return stored_text(self.description)
 
 
 ShopEvent = ShopOrderRead | ShopRefundRecorded | ParcelReported | ShopConflictDetected

@@ -26,7 +26,9 @@ def find_parcel(view: OrderView, name: str, parcel: int | None) -> int:
         # A repeated signal for one parcel must never complete the parcel that replaced it.
         if len(parcels) > 1:
             numbers = ", ".join(map(str, parcels))
-            raise CommandRefused(f"the step {name} runs for each parcel; choose one of {numbers}", field="parcel")
+            raise CommandRefused(
+                f"the step {name} runs for each parcel; choose one of {numbers}", field="parcel", code="parcel_required"
+            )
         return parcels[0] if parcels else 0
     if parcel not in parcels:
         raise NotFound(f"the order has no parcel {parcel}", field="parcel")

@@ -9,7 +9,8 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.values import by_line, format_money
+from orderwright.domain.text import Text, product
+from orderwright.domain.values import by_line
 
 
 def refused_edit_items(view: OrderView) -> Iterator[Item]:
@@ -21,27 +22,29 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         key = f"edit-{request.number}"
         surcharge = view.payment.surcharges.get(request.number)
         advice = "Tell the customer, or edit the order again."
-        due = format_money(surcharge.amount if surcharge else view.money(request.due))
+        due = Text(surcharge.amount if surcharge else view.money(request.due))
         refusal = replace(edit.refusal, code=code_in_words(edit.refusal.code))
         to_pay_back = None
         if surcharge and surcharge.status == "captured":
             is_lost_by_restore = edit.refusal.reason == "lost"
             fate = "counts toward the order" if is_lost_by_restore else "is refunded automatically"
-            advice += f" Unless it was already refunded, the {due} paid for the edit {fate}."
+            advice += Text(" Unless it was already refunded, the ", due, f" paid for the edit {fate}.")
         elif surcharge and surcharge.void_failed:
-            advice += f" Its authorization of {due} was not voided, so check it at the payment provider."
+            advice += Text(" Its authorization of ", due, " was not voided, so check it at the payment provider.")
         elif request.paid_by:  # the shop collected the money outside the gateway
-            advice += f" Pay back the {due} that you have collected for the edit."
+            advice += Text(" Pay back the ", due, " that you have collected for the edit.")
             to_pay_back = view.money(request.due)
         elif request.token and not (surcharge or edit.refusal.code):
             # No worker sent the token to the gateway, but it may name a checkout that the customer has already paid.
-            advice += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
+            advice += Text(
+                " If the customer has paid ", due, " for the edit and the order does not show it, pay it back."
+            )
         yield Item(
             kind=Kind.EDIT,
             key=key,
             tag="edit not applied",
             problem=f"Edit {request.number} was not applied: {refusal.explanation()}",
-            action=f"{advice} Then dismiss this item.",
+            action=Text(advice, " Then dismiss this item."),
             actions=(Action(ActionName.DISMISS, view.order_id, item=key, amount=to_pay_back),),
         )
 
@@ -61,7 +64,9 @@ def assumed_download_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.UNKNOWN_SKU,
             key=key,
             tag="assumed download",
-            problem=f"{decode_id(sku)} replaced a download, so it also counts as a download and nothing ships",
+            problem=Text(
+                product(decode_id(sku)), " replaced a download, so it also counts as a download and nothing ships"
+            ),
             action=f"If it must ship, {remedy}. Then dismiss this item.",
             actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
         )

@@ -22,6 +22,7 @@ from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream
+from orderwright.domain.text import Text, TextValue, join, product
 from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
@@ -47,14 +48,15 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
     template, variables = _email_content(view, key)
     if view.placed.language:
         variables = (*variables, ("language", view.placed.language))
+    parts = tuple((name, text.parts) for name, text in variables if isinstance(text, Text))
     request = outside.NotifyCustomer(
         key=_idempotency_key(view, key, context.restore),
         order_id=key.order_id,
         person=(*view.order.former_people, view.placed.person)[0],  # as submitted, before any address change
         template=template,
-        facts=variables,
+        facts=tuple((name, str(text)) for name, text in variables),
         label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
-        details=_details(view, key, context.now),
+        details=replace(_details(view, key, context.now), fact_parts=parts),
     )
     return StepResult(changes=changes, request=request)
 
@@ -73,6 +75,12 @@ def conclude_notify(view: OrderView, key: JobKey, response: outside.Answer, cont
     if isinstance(response, outside.ApprovalIncluded) and _is_unsent(view, number, ReturnEmail.RETURN_APPROVED):
         done.append(replace(done[0], ordinal=return_email_ordinal(number, ReturnEmail.RETURN_APPROVED)))
     return StepResult(changes=((process_stream(key.order_id), tuple(done)),))
+
+
+def list_lines(products: Sequence[str], *, more: int = 0) -> str:
+    """Return `2 x A, 1 x B, and 3 more`. The number of omitted lines is a value with a quantity and no SKU."""
+    omitted = [Text("and ", TextValue(text=str(more), quantity=more), " more")] if more else []
+    return join(", ", [*products, *omitted])
 
 
 def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
@@ -196,9 +204,8 @@ def _edited_email(view: OrderView, number: int) -> EmailContent:
 
 def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
     items = as_ordered(view.placed.bundles, items)
-    listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
-    more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
-    return "lines", ", ".join([*listed, *more])
+    listed = [product(decode_id(units.sku), units.quantity) for units in items[:_MAX_LISTED_LINES]]
+    return "lines", list_lines(listed, more=len(items) - len(listed))
 
 
 def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:

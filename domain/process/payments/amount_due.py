@@ -43,7 +43,10 @@ def due_before_shipping(view: OrderView) -> Money | None:
 def record_payment(view: OrderView, amount: Money, *, by: str, note: Note, now: datetime) -> Changes:
     """Record that the customer paid the amount due outside the gateway, and end the hold. Raises `CommandRefused`."""
     if view.order.cancelling or view.order.editing:
-        raise CommandRefused("a cancellation or an edit is changing the amount due; try again when it has finished")
+        raise CommandRefused(
+            "a cancellation or an edit is changing the amount due; try again when it has finished",
+            code="operation_pending",
+        )
     paid = PaidElsewhere(amount=amount, by=by, note=note, at=now)
     release = ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="", by=by, at=now)
     return ((order_stream(view.order_id), (paid,)), *on_order(view, release))

@@ -23,7 +23,7 @@ from orderwright.domain.process.payments.balance import (
 )
 from orderwright.domain.process.payments.money_owed import wait_for_payment
 from orderwright.domain.process.payments.repeated_refunds import is_cancelled_price
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text
 
 
 def shortfall_items(view: OrderView) -> Iterator[Item]:
@@ -39,8 +39,8 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
         yield Item(
             kind=Kind.SHORTFALL,
             key=key,
-            tag=f"{format_money(amount)} short",
-            problem=f"{reason}, but {format_money(amount)} was {cause}",
+            tag=Text(amount, " short"),
+            problem=Text(f"{reason}, but ", amount, f" was {cause}"),
             action="Recover the goods or the money, or accept the loss; then dismiss this item.",
             actions=(dismiss_action(view, key),),
             amount=amount,
@@ -67,8 +67,8 @@ def deducted_refund_items(view: OrderView) -> Iterator[Item]:
     yield Item(
         kind=Kind.PAYMENT_CHECK,
         key=key,
-        tag=f"{format_money(amount)} may be owed",
-        problem=f"{format_money(amount)} of a refund at the provider counts as the refund for cancelled goods",
+        tag=Text(amount, " may be owed"),
+        problem=Text(amount, " of a refund at the provider counts as the refund for cancelled goods"),
         action=advice,
         actions=actions,
         amount=amount,
@@ -83,7 +83,7 @@ def dispute_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.DISPUTE,
                 key=key,
                 tag="disputed",
-                problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
+                problem=Text("The customer disputes ", dispute.amount, f" ({reference})"),
                 action="Respond at the payment provider before its deadline, then dismiss this item.",
                 actions=(dismiss_action(view, key),),
                 amount=dispute.amount,
@@ -140,8 +140,11 @@ def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
                 key=key,
                 tag="dispute refund failed",
                 problem=(
-                    f"The payment provider resolved a dispute with a refund of "
-                    f"{format_money(dispute.amount)}, but that refund ({dispute.refund}) failed"
+                    Text(
+                        "The payment provider resolved a dispute with a refund of ",
+                        dispute.amount,
+                        f", but that refund ({dispute.refund}) failed",
+                    )
                 ),
                 action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
                 actions=(dismiss_action(view, key),),
@@ -164,8 +167,8 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key=key,
-            tag=f"{format_money(amount)} may be owed",
-            problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
+            tag=Text(amount, " may be owed"),
+            problem=Text(f"Refund {number} is settled, but a lost dispute no longer pays ", amount, " of it"),
             action=advice,
             actions=actions,
             amount=amount,
@@ -194,8 +197,8 @@ def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
                 yield Item(
                     kind=Kind.SHORTFALL,
                     key=key,
-                    tag=f"{format_money(amount)} short",
-                    problem=f"A dispute was lost again, so {format_money(amount)} of refund {number} may be paid twice",
+                    tag=Text(amount, " short"),
+                    problem=Text("A dispute was lost again, so ", amount, f" of refund {number} may be paid twice"),
                     action="If you paid it after the appeal, recover it or accept the loss. Then dismiss this item.",
                     actions=(dismiss_action(view, key),),
                     amount=amount,
@@ -214,12 +217,14 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
     unsettled = outside.unsettled
     if read.is_unpaid and unsettled > 0:
         key = f"shop-total-{outside.debt}"
-        amount = format_money(view.money(unsettled))
+        amount = Text(view.money(unsettled))
         yield Item(
             kind=Kind.SHOP_CHANGE,
             key=key,
             tag="differs from the shop",
-            problem=f"The order is unpaid, and the shop still charges {amount} for cancelled or returned goods",
+            problem=Text(
+                "The order is unpaid, and the shop still charges ", amount, " for cancelled or returned goods"
+            ),
             action="Cancel the order in the shop, or remove these goods there. Refund nothing that was not paid.",
             actions=(dismiss_action(view, key),),
         )
@@ -228,7 +233,7 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.PAYMENT_CHECK,
             key="shop-refund-pending",
             tag="refund pending",
-            problem=f"A refund of {format_money(view.money(read.pending_refunds))} is pending in the shop",
+            problem=Text("A refund of ", view.money(read.pending_refunds), " is pending in the shop"),
             action="Do not pay it again. This item ends when the refund succeeds; if it fails, the amount is owed again.",
             actions=(Action(ActionName.SHOW_ORDER, view.order_id),),
         )
@@ -237,7 +242,7 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.PAYMENT_CHECK,
             key="shop-uncaptured",
             tag="sent, not captured",
-            problem=f"Goods have shipped, but the shop has not captured {format_money(view.money(read.uncaptured))}",
+            problem=Text("Goods have shipped, but the shop has not captured ", view.money(read.uncaptured)),
             action="Capture the payment in the shop. If that fails, collect it in another way and dismiss this item.",
             actions=(dismiss_action(view, "shop-uncaptured"),),
         )

@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from orderwright.domain import payment as payments
-from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.context import Changes, Context, StepResult, on_payment
 from orderwright.domain.process.core.jobs import AUTHORIZATION, JobKey, Step
@@ -23,7 +22,7 @@ from orderwright.domain.process.payments.capture_amounts import outstanding_valu
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.process.payments.timing import to_capture
 from orderwright.domain.streams import payment_stream
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text
 
 _WARNING_LEAD = timedelta(days=3)
 _CAPTURE_LEAD = timedelta(days=1)
@@ -113,18 +112,25 @@ def expiry_items(view: OrderView) -> Iterator[Item]:
     capture_at = _before_expiry(payment, _CAPTURE_LEAD, max_share=0.25)
     deadline = "then"
     if shipped and capture_at:
-        deadline = f"{format_time(capture_at)}, when the capture for the shipped goods ends the authorization"
+        deadline = Text(capture_at, ", when the capture for the shipped goods ends the authorization")
     yield Item(
         kind=Kind.PAYMENT_CHECK,
         key=key,
         tag="payment expires",
         problem=(
-            f"Goods worth {format_money(amount)} have not shipped, and the payment authorization, which cannot be "
-            f"renewed, {expires} at {format_time(payment.expires_at)}"
+            Text(
+                "Goods worth ",
+                amount,
+                f" have not shipped, and the payment authorization, which cannot be renewed, {expires} at ",
+                payment.expires_at,
+            )
         ),
         action=(
-            f"Ship the goods before {deadline}. If you cannot, tell the customer that these goods will need a new "
-            "payment, and dismiss this item."
+            Text(
+                "Ship the goods before ",
+                deadline,
+                ". If you cannot, tell the customer that these goods will need a new payment, and dismiss this item.",
+            )
         ),
         actions=(dismiss_action(view, key),),
         amount=amount,

@@ -21,7 +21,8 @@ from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.payments.repeated_refunds import awaits_decision, is_repeated_at_provider
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money
 
 
 def money_owed(view: OrderView) -> list[Item]:
@@ -62,31 +63,35 @@ def _outside_advice(view: OrderView) -> str:
         return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
-    refunded = format_money(view.money(shop.refunded))
+    refunded = Text(view.money(shop.refunded))
     # `explained` is the part of the repaid debt that the shop's own refunds have paid.
     repaid_outside_shop = max(0, view.process.settled.get("outside", 0) - shop.last_read.explained)
     # Some shops refund only up to their current total, so staff must repay a reduction of that total another way.
     unrefundable = shop.last_read.unrefundable - repaid_outside_shop
-    advice = (
-        f"Refund it in the shop, which has refunded {refunded} so far, and enter the quantities of the goods that it "
-        "still lists. If you pay another way, record it as settled."
+    advice: str = Text(
+        "Refund it in the shop, which has refunded ",
+        refunded,
+        " so far, and enter the quantities of the goods that it still lists. If you pay another way, "
+        "record it as settled.",
     )
     if any(conflict.is_shipped for conflict in shop.conflicts):
         advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
     elif unrefundable > 0:
-        lowered = format_money(view.money(unrefundable))
-        advice = (
-            f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
-            "or by transfer. Refund any rest in the shop, then record it as settled."
+        lowered = Text(view.money(unrefundable))
+        advice = Text(
+            "Do not refund in the shop the ",
+            lowered,
+            " by which it lowered its total: repay that at the payment provider or by transfer. Refund any "
+            "rest in the shop, then record it as settled.",
         )
     # Each of the remaining cases puts a check before that advice.
     if shop.last_read.status == "trashed":
-        advice = f"If the order is in the shop's trash by mistake, restore it there. Otherwise: {advice}"
+        advice = Text("If the order is in the shop's trash by mistake, restore it there. Otherwise: ", advice)
     if any(conflict.is_payment_in_doubt for conflict in shop.conflicts):
-        advice = f"Give nothing back that a dispute may return. {advice}"
+        advice = Text("Give nothing back that a dispute may return. ", advice)
     if was_imported_unpaid(view):
-        advice = f"If the customer has not paid, record it as settled without a refund. Otherwise: {advice}"
-    return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
+        advice = Text("If the customer has not paid, record it as settled without a refund. Otherwise: ", advice)
+    return Text("First resolve the order's conflict with the shop. ", advice) if open_conflicts(view) else advice
 
 
 def _refunds_may_be_unrecorded(view: OrderView) -> bool:
@@ -116,8 +121,8 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
     yield Item(
         kind=Kind.MONEY_OWED,
         key=key,
-        tag=f"{format_money(amount)} owed",
-        problem=f"{format_money(amount)} is owed {cause}",
+        tag=Text(amount, " owed"),
+        problem=Text(amount, f" is owed {cause}"),
         action=advice,
         actions=actions,
         amount=amount,
@@ -152,14 +157,14 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
         if replaced:
             has_lost_dispute = view.payment.taken_back()
             how = "returned by the provider or a lost dispute" if has_lost_dispute else "refunded at the provider"
-            cause += f", but {format_money(unpaid - amount)} of it was {how}"
+            cause += Text(", but ", unpaid - amount, f" of it was {how}")
         settle = Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount)
         advice, actions = _failed_refund_advice(view, settle, number, is_replaced=replaced > 0)
         yield Item(
             kind=Kind.MONEY_OWED,
             key=settle.item,
-            tag=f"{format_money(amount)} owed" if amount.amount else f"refund {number} not settled",
-            problem=f"{format_money(amount) if amount.amount else 'Nothing'} is owed to the customer: {cause}",
+            tag=Text(amount, " owed") if amount.amount else f"refund {number} not settled",
+            problem=Text(amount if amount.amount else "Nothing", " is owed to the customer: ", cause),
             action=advice,
             actions=actions,
             amount=amount,
@@ -171,8 +176,8 @@ def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:
     return Item(
         kind=Kind.MONEY_OWED,
         key=f"refund-{number}",
-        tag=f"{format_money(amount)} may be owed",
-        problem=f"Refund {number} of {format_money(amount)} may repeat a refund that was paid before the restore",
+        tag=Text(amount, " may be owed"),
+        problem=Text(f"Refund {number} of ", amount, " may repeat a refund that was paid before the restore"),
         action="Compare it with the refunds at the provider. Withdraw it if it was paid; otherwise retry its failed step.",
         actions=(
             Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number),
@@ -185,16 +190,21 @@ def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:
 
 def _possibly_repeated_refund(view: OrderView, number: int, amount: Money) -> Item:
     refund = view.payment.refunds[number]
-    problem = f"Refund {number} of {format_money(amount)} is not sent, because Orderwright has refunded as much for cancelled goods"
+    problem = Text(
+        f"Refund {number} of ", amount, " is not sent, because Orderwright has refunded as much for cancelled goods"
+    )
     advice = "If both refunds are for the same goods, withdraw this one. Otherwise retry its failed step."
     if is_repeated_at_provider(view, number):
-        problem = (
-            f"Refund {number} of {format_money(amount)} is not sent, because staff have since refunded at the provider"
+        problem = Text(
+            f"Refund {number} of ", amount, " is not sent, because staff have since refunded at the provider"
         )
     elif refund.automatic:
-        problem = (
-            f"Refund {number} of {format_money(amount)} for cancelled goods is not sent, because an earlier refund by "
-            f"staff may have paid {format_money(view.money(refund.may_repeat))} of it"
+        problem = Text(
+            f"Refund {number} of ",
+            amount,
+            " for cancelled goods is not sent, because an earlier refund by staff may have paid ",
+            view.money(refund.may_repeat),
+            " of it",
         )
     if 0 < refund.may_repeat < amount.amount:
         advice += " After a withdrawal, Orderwright refunds the difference."

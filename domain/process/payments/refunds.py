@@ -41,7 +41,8 @@ from orderwright.domain.process.payments.capture_amounts import (
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
-from orderwright.domain.values import Money, Units, by_line, format_money
+from orderwright.domain.text import Text, plural
+from orderwright.domain.values import Money, Units, by_line
 
 _CANCEL_INSTEAD = "To refund goods that have not shipped, cancel them"
 
@@ -197,19 +198,25 @@ def _validate_amount(placed: OrderPlaced, amount: int, *, is_itemized: bool) -> 
             field="amount",
         )
     if amount % placed.amount_step:
-        step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
-        raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
+        step = Text(Money(amount=placed.amount_step, currency=placed.total.currency))
+        raise CommandRefused(Text("the payment gateway accepts only multiples of ", step), field="amount")
 
 
 def _refuse_above_limit(view: OrderView, amount: int, limit: int) -> None:
     """Refuse an amount that the payment covers but the order does not allow. `PromiseRefund` refuses a higher one."""
     if not amount and view.can_cancel() and refund_limit(view):
-        raise CommandRefused(f"there is nothing to refund for shipped goods. {_CANCEL_INSTEAD}", field="amount")
+        raise CommandRefused(
+            f"there is nothing to refund for shipped goods. {_CANCEL_INSTEAD}", field="amount", code="not_refundable"
+        )
     if limit < amount <= most_refundable(view.payment, view.placed.total.currency):
         raise CommandRefused(
-            f"cannot refund this amount: the maximum is {format_money(view.money(limit))}. Money that the customer "
-            f"already got back cannot be refunded again. {_CANCEL_INSTEAD}",
+            Text(
+                "cannot refund this amount: the maximum is ",
+                view.money(limit),
+                f". Money that the customer already got back cannot be refunded again. {_CANCEL_INSTEAD}",
+            ),
             field="amount",
+            code="not_refundable",
         )
 
 
@@ -251,13 +258,20 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     skus = {line.number: line.sku for line in placed.lines}
     for line, quantity in requested.items():
         if line not in skus:
-            raise CommandRefused(f"there is no line {line} in this order", field="lines")
+            raise CommandRefused(f"there is no line {line} in this order", field="lines", code="not_found")
         refundable = remaining[line]
         if quantity > refundable:
             hint = f". {_CANCEL_INSTEAD}" if view.can_cancel() else ""
             raise CommandRefused(
-                f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund{hint}",
+                Text(
+                    "cannot refund ",
+                    plural(quantity),
+                    f": order line {line} has ",
+                    plural(refundable, "paid unit"),
+                    f" left to refund{hint}",
+                ),
                 field="lines",
+                code="not_refundable",
             )
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 
@@ -300,12 +314,15 @@ def refundable_shipping(view: OrderView) -> int:
     refundable = view.placed.shipping.amount - refunded_shipping(view)
     if not refundable or not incurs_fees(view.placed, units_not_cancelled(view)):
         raise CommandRefused(
-            "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"
+            "there is no shipping fee to refund: shipping was not charged or is already refunded",
+            field="shipping",
+            code="not_refundable",
         )
     if _awaits_first_parcel(view) and balance(view).due:
         raise CommandRefused(
             "the shipping fee is not charged yet; refund it after the payment for the first parcel is captured",
             field="shipping",
+            code="not_refundable",
         )
     return refundable
 

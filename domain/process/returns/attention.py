@@ -18,7 +18,7 @@ from orderwright.domain.process.returns import (
 )
 from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.returns import ReturnStatus
-from orderwright.domain.values import format_money
+from orderwright.domain.text import Text
 
 
 def undelivered_items(view: OrderView) -> Iterator[Item]:
@@ -64,7 +64,7 @@ def kept_charges_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.UNDELIVERED,
             key="kept-charges",
             tag="shipping not refunded",
-            problem=f"The customer got nothing, but has still paid {format_money(amount)} for shipping and fees",
+            problem=Text("The customer got nothing, but has still paid ", amount, " for shipping and fees"),
             action=advice,
             actions=actions,
             amount=amount,
@@ -111,7 +111,7 @@ def return_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.RETURN,
                 key=f"return-{number}-requested",
                 tag=f"return {number} requested",
-                problem=f"Return {number} ({format_units(units)}) awaits a decision",
+                problem=Text(f"Return {number} (", format_units(units), ") awaits a decision"),
                 action="Approve or reject it.",
                 actions=(
                     Action(ActionName.APPROVE_RETURN, view.order_id, number=number),
@@ -139,7 +139,7 @@ def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.RETURN,
             key="replacement-cancelled",
             tag="replacement cancelled",
-            problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
+            problem=Text("The replacement was cancelled: ", format_units(eligibility.units_of(view, owed))),
             action=advice,
             actions=actions,
         )

@@ -31,7 +31,8 @@ from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.process.shipping.goods_checks import charged_but_lacking
 from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, by_line, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Units, by_line
 
 _ORIGINAL_ARRIVED = "The customer has got the original goods after all."
 _ALL_PAID_BACK = "The customer already got the money for these goods back."
@@ -101,9 +102,11 @@ def for_held_replacement(view: OrderView, hold: Hold, release: Action) -> Advice
     if paid.payment.has_open_dispute():
         return "Wait until the dispute is decided, because a lost dispute pays the customer too.", (show, override)
     if amount := refund_coverage.amount_since(paid, since):
-        words = (
-            f"The customer got {format_money(paid.money(amount))} back. If that was for these goods, cancel this "
-            "replacement; you can then refund any rest. Otherwise, release it."
+        words = Text(
+            "The customer got ",
+            paid.money(amount),
+            " back. If that was for these goods, cancel this replacement; you can then refund any rest. "
+            "Otherwise, release it.",
         )
         unshipped = by_line(open_units(view.order, view.handed_over()))
         could_cover = amount >= refund_coverage.goods_value(paid, priced_quantities(view, unshipped))
@@ -170,17 +173,19 @@ def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advic
     paid = view.paid_order()
     since = refund_coverage.start_for_claim(view, refund.parcel)
     if wait := wait_for_payment(paid):
-        return f"{words} {wait[0]}", in_place_of_claims(show)
+        return Text(words, f" {wait[0]}"), in_place_of_claims(show)
     is_captured = _is_captured(view, by_line(refund.units))
     has_refund = refund_coverage.amount_since(paid, since) or refund_coverage.covers_all_goods(paid, since)
     if has_refund or refund_coverage.units_since(view, since) & by_line(refund.units):
         if not is_captured:
-            return f"{words} First check that the earlier refund was not for these units.", in_place_of_claims(show)
-        return f"{words} {_DEDUCT}", in_place_of_claims(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
+            return Text(words, " First check that the earlier refund was not for these units."), in_place_of_claims(
+                show
+            )
+        return Text(words, f" {_DEDUCT}"), in_place_of_claims(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
     if earlier_refunds.refunded_in_shop(paid):
-        return f"{words} {_CHECK_SHOP}", in_place_of_claims(show)
+        return Text(words, f" {_CHECK_SHOP}"), in_place_of_claims(show)
     if not is_captured:
-        return f"{words} {_NOT_CAPTURED}", in_place_of_claims(claims[ActionName.RESHIP_PARCEL])
+        return Text(words, f" {_NOT_CAPTURED}"), in_place_of_claims(claims[ActionName.RESHIP_PARCEL])
     return words, actions
 
 

@@ -36,7 +36,8 @@ def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
         raise CommandRefused(
             f"parcel {parcel} has nothing left to refund or reship: each unit was either already settled (for "
             "example, refunded) or included in a return. To refund or reship units that are in an open return, "
-            "cancel that return first"
+            "cancel that return first",
+            code="not_returnable",
         )
     return units
 
@@ -113,7 +114,7 @@ def units_of(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the quantities with their SKUs. Raises `CommandRefused` for an unknown line."""
     skus = {line.number: line.sku for line in view.placed.lines}
     if unknown := quantities.keys() - skus.keys():
-        raise CommandRefused(f"there is no line {min(unknown)} in this order", field="lines")
+        raise CommandRefused(f"there is no line {min(unknown)} in this order", field="lines", code="not_found")
     return tuple(Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(quantities.items()))
 
 

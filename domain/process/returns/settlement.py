@@ -24,7 +24,8 @@ from orderwright.domain.process.returns.eligibility import shipped_units, units_
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.values import Units, by_line, format_money
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Units, by_line
 
 
 class Terms(Struct, frozen=True, kw_only=True):
@@ -102,11 +103,13 @@ def _require_known_payment(paid: OrderView) -> None:
     if paid.payment.has_open_dispute():
         raise CommandRefused(
             "the payment is disputed, so a refund or replacement could compensate the customer twice; you "
-            "can receive the returned goods now, but settle the return only after the dispute is decided"
+            "can receive the returned goods now, but settle the return only after the dispute is decided",
+            code="payment_disputed",
         )
     if paid.payment.needs_sync():
         raise CommandRefused(
-            "Orderwright must first fetch the payment's current state from the payment provider; try again later"
+            "Orderwright must first fetch the payment's current state from the payment provider; try again later",
+            code="operation_pending",
         )
 
 
@@ -140,18 +143,23 @@ def _covered_by_earlier_refunds(
             "refunded these goods, choose the no-refund option. Otherwise, choose 'ignore' to refund or replace "
             "the goods in full",
             field="earlier_refunds",
+            code="earlier_refund",
         )
     if choice is None and (units or amount):
         found = [format_units(units_of(view, units))] if units else []
         if amount:
-            found.append(format_money(paid.money(amount)))
+            found.append(Text(paid.money(amount)))
         if in_shop:
             found.append("an unknown amount in the shop, which cannot be deducted")
         raise CommandRefused(
-            f"the customer already got money back ({' and '.join(found)}). If the earlier refund covered the same "
-            "goods, choose 'deduct' to subtract that refund from what the customer gets now. Otherwise, choose "
-            "'ignore' to refund or replace the goods in full",
+            Text(
+                "the customer already got money back (",
+                join(" and ", found),
+                "). If the earlier refund covered the same goods, choose 'deduct' to subtract that refund from "
+                "what the customer gets now. Otherwise, choose 'ignore' to refund or replace the goods in full",
+            ),
             field="earlier_refunds",
+            code="earlier_refund",
         )
     return units if choice is EarlierRefunds.DEDUCT else Counter()
 
@@ -162,9 +170,13 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
     uncompensated = shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
     if excess := quantities - uncompensated:
         raise CommandRefused(
-            f"some of these units are already refunded: {format_units(units_of(view, excess))}. Choose 'deduct' "
-            "to exclude those units from this refund or replacement",
+            Text(
+                "some of these units are already refunded: ",
+                format_units(units_of(view, excess)),
+                ". Choose 'deduct' to exclude those units from this refund or replacement",
+            ),
             field="earlier_refunds",
+            code="earlier_refund",
         )
 
 
@@ -178,9 +190,13 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
         )
     if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
         raise CommandRefused(
-            f"the earlier refund of {format_money(view.money(amount))} cannot be deducted from a free replacement. "
-            "If the earlier refund covered the same goods, choose a refund instead of a replacement. Otherwise, "
-            "choose 'ignore' to send the replacement with no deduction",
+            Text(
+                "the earlier refund of ",
+                view.money(amount),
+                " cannot be deducted from a free replacement. If the earlier refund covered the same goods, "
+                "choose a refund instead of a replacement. Otherwise, choose 'ignore' to send the replacement "
+                "with no deduction",
+            ),
             field="earlier_refunds",
         )
 
@@ -198,13 +214,16 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     value = refunds.price(paid, units, shipping + order_fees)
     if terms.fee > value:
         raise CommandRefused(
-            f"the fee must not exceed the refund of {format_money(paid.money(value))}, because the fee is "
-            "deducted from the refund",
+            Text(
+                "the fee must not exceed the refund of ",
+                paid.money(value),
+                ", because the fee is deducted from the refund",
+            ),
             field="fee",
         )
     if terms.fee % placed.amount_step:
         raise CommandRefused(
-            f"the payment gateway accepts only multiples of {format_money(paid.money(placed.amount_step))}",
+            Text("the payment gateway accepts only multiples of ", paid.money(placed.amount_step)),
             field="fee",
         )
     due = value - terms.fee
@@ -242,16 +261,26 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     paid = extend(paid, stream, [credit])  # if a replacement is refunded, this makes the original units refundable
     if unpaid := quantities - refunds.refundable_units(paid):
         raise CommandRefused(
-            f"no payment was captured for {format_units(units_of(paid, unpaid))}, so there is nothing to "
-            "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
-            "off, settle without a refund"
+            Text(
+                "no payment was captured for ",
+                format_units(units_of(paid, unpaid)),
+                ", so there is nothing to refund. If the capture is pending, try again later. If the amount was "
+                "paid elsewhere or written off, settle without a refund",
+            ),
+            code="not_refundable",
         )
     limit = refunds.refundable_amount(paid)
     if credit.amount.amount > limit:
         raise CommandRefused(
-            f"cannot refund {format_money(credit.amount)}, because only {format_money(paid.money(limit))} of "
-            "the payment is left to refund. Reduce this refund: either choose 'deduct' to subtract the order's "
-            "earlier refunds, or enter the excess amount as a fee"
+            Text(
+                "cannot refund ",
+                credit.amount,
+                ", because only ",
+                paid.money(limit),
+                " of the payment is left to refund. Reduce this refund: either choose 'deduct' to subtract the "
+                "order's earlier refunds, or enter the excess amount as a fee",
+            ),
+            code="not_refundable",
         )
     return changes + refunds.approve_refund(
         paid,

@@ -10,6 +10,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, C
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.attention import collect_actions
 from orderwright.domain.process.shipping import goods_checks, surplus
+from orderwright.domain.text import Text
 from orderwright.domain.values import Units, common_units, subtract_units
 
 
@@ -56,7 +57,7 @@ def surplus_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.SHIPPED_AFTER_CANCEL,
             key=key,
             tag=f"shipped {cause}",
-            problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
+            problem=Text(format_units(units), f" shipped {cause} in parcel {number}, unpaid"),
             action=f"{advice} If you counted the order's unpaid SKUs while they were packed, count them again.",
             actions=(*actions, dismiss, *_surplus_recounts(view)),
         )

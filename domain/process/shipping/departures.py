@@ -100,7 +100,9 @@ def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     """Return a parcel of physical goods. Raises `CommandRefused` for any other number."""
     parcel = view.fulfillments.get(number)
     if parcel is None or not parcel.warehouse():
-        raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
+        raise CommandRefused(
+            f"there is no parcel {number} in this order; check the parcel number", field="parcel", code="not_found"
+        )
     return parcel
 
 

@@ -28,6 +28,7 @@ from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_
 from orderwright.domain.stock import StockEvent
 from orderwright.domain.stock.counts import has_doubtful_write_off
 from orderwright.domain.streams import stock_stream
+from orderwright.domain.text import Text, join
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units
 
 
@@ -75,19 +76,21 @@ def is_packed(view: OrderView, number: int) -> bool:
 def shipping_notice(view: OrderView, number: int) -> str:
     """Return a warning if a shipment that was just reported differs from the records, or an empty string."""
     parcel = view.fulfillments[number]
-    notices = []
+    notices: list[str] = []
     left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
     if lacking := charged_but_lacking(view, number):
-        notices.append(f"parcel {number} lacked {format_units(lacking)}, which you must reship or refund as lost")
+        notices.append(
+            Text(f"parcel {number} lacked ", format_units(lacking), ", which you must reship or refund as lost")
+        )
     elif lacking := common_units(left_behind, open_units(view.order, view.handed_over())):
-        notices.append(f"parcel {number} lacked {format_units(lacking)}, which the order must still ship")
+        notices.append(Text(f"parcel {number} lacked ", format_units(lacking), ", which the order must still ship"))
     if parcel.packed and by_line(parcel.packed) != by_line(parcel.shipped_units()):
-        notices.append(f"parcel {number} was last packed with other units: {format_units(parcel.packed)}")
+        notices.append(Text(f"parcel {number} was last packed with other units: ", format_units(parcel.packed)))
     elif parcel.has_old_label():
         notices.append(f"the label or address of parcel {number} was replaced after it was packed")
     if view.order.holds:
         notices.append("the order is on hold")
-    return "; ".join(notices)
+    return join("; ", notices)
 
 
 def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
@@ -200,46 +203,50 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
     match check.request.cause:
         case "shortage" | "removal" if parcel.has_left():
             return (
-                f"Parcel {number} has shipped, and may have contained {units} that had been removed from it",
+                Text(f"Parcel {number} has shipped, and may have contained ", units, " that had been removed from it"),
                 "Report all units that it contained.",
                 (report, dismiss),
             )
         case "shortage":
             told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
-            problem = f"A write-off took {units} from parcel {number}, which may already be packed{told}"
+            problem = Text("A write-off took ", units, f" from parcel {number}, which may already be packed{told}")
             return problem, _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
         case "removal":
-            problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
+            problem = Text(f"Parcel {number} may already be packed with ", units, ", which must no longer ship in it")
             return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
         case "addition":  # until the parcel has left, it awaits the packer
-            problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
+            problem = Text(f"Parcel {number} has shipped, and may have been packed before ", units, " was added to it")
             if _awaits_charge(view, check):
                 return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
             claims = _claims(view, check)
             remedy = "refund" if view.is_erased else "reship or refund"
             counts = recounts(warehouse, check.request.units)
             if charged_but_lacking(view, number):
-                problem = f"Parcel {number} has shipped without {units}, for which the customer is charged"
+                problem = Text(f"Parcel {number} has shipped without ", units, ", for which the customer is charged")
                 certain_claims = [replace(claim, when=None) for claim in claims]
                 advice = _LACKING_ACTION.format(remedy=remedy.capitalize())
                 return problem, advice, (*certain_claims, dismiss, *counts)
             return problem, _SHIPPED_ADDITION_ACTION.format(remedy=remedy), (dismiss, *claims, *counts)
         case "delay":
-            problem = f"A write-off took {units} from this order, which now waits for stock"
+            problem = Text("A write-off took ", units, " from this order, which now waits for stock")
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
         case "count" if any(asked.cause == "removal" and asked.at == check.request.at for asked in parcel.checks):
             # `open_requests` has turned an answered removal into this check, and kept its time.
-            problem = f"A count at {warehouse} may have missed {units} before that was taken out of parcel {number}"
+            problem = Text(
+                f"A count at {warehouse} may have missed ", units, f" before that was taken out of parcel {number}"
+            )
             return problem, "If the stock is too low, count it again. Then dismiss this item.", (dismiss, *counts)
         case "count":
-            problem = f"A write-off removed {units} at {warehouse} while parcel {number} or others may have been packed"
+            problem = Text(
+                "A write-off removed ", units, f" at {warehouse} while parcel {number} or others may have been packed"
+            )
             return problem, _COUNT_ACTION, (dismiss, *counts)
         case "deduction":
-            problem = f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong"
+            problem = Text(units, f" left in parcel {number} unplanned, so the stock at {warehouse} may be wrong")
             return problem, _DEDUCTION_ACTION, (dismiss, *counts)
         case "undeducted":
-            problem = (
-                f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
+            problem = Text(
+                units, f" left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
             )
             write_offs = _stock_actions(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
             return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs, *counts)
@@ -295,14 +302,14 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Act
         Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT),
     )
     if parcel.stood_down:
-        problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
+        problem = Text(f"Parcel {number} is packed with ", format_units(parcel.packed), ", but was cancelled")
         return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", actions
     steps = []
     if surplus := subtract_units(parcel.packed, parcel.units):
-        steps.append(f"take out {format_units(surplus)}")
+        steps.append(Text("take out ", format_units(surplus)))
     if lacking := subtract_units(parcel.units, parcel.packed):
-        steps.append(f"put in {format_units(lacking)}")
-    problem = f"Parcel {number} changed after it was packed: {' and '.join(steps) or 'replace its label'}"
+        steps.append(Text("put in ", format_units(lacking)))
+    problem = Text(f"Parcel {number} changed after it was packed: ", join(" and ", steps) or "replace its label")
     return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", actions
 
 

@@ -39,6 +39,7 @@ from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
 from orderwright.domain.process.stock.sourcing import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
+from orderwright.domain.text import Text, plural
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units
 
 WAREHOUSE = "warehouse"
@@ -253,6 +254,6 @@ def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units
     for units in requested:
         if units.line not in contents or units.quantity > contents[units.line].quantity:
             quantity = contents[units.line].quantity if units.line in contents else 0
-            problem = f"the parcel contains {quantity} unit(s) of line {units.line}, not {units.quantity}"
+            problem = Text("the parcel contains ", plural(quantity), f" of line {units.line}, not {units.quantity}")
             raise CommandRefused(problem, field="line")
     return tuple([Units(line=item.line, sku=contents[item.line].sku, quantity=item.quantity) for item in requested])

@@ -125,7 +125,9 @@ def accept_cancelled(
 ) -> Changes:
     """Accept the cancelled surplus as paid elsewhere or written off (`how`), or charge it. Raises `CommandRefused`."""
     if view.payment.open or any(parcel.open for parcel in view.fulfillments.values()):
-        raise CommandRefused("the order is waiting for the response to an earlier request; try again later")
+        raise CommandRefused(
+            "the order is waiting for the response to an earlier request; try again later", code="operation_pending"
+        )
     reason = reason_not_to_charge(view) if how is None else reason_not_to_settle(view)
     if reason:
         raise CommandRefused(reason)

@@ -6,11 +6,20 @@ from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import (
+    Action,
+    ActionName,
+    Condition,
+    Item,
+    Kind,
+    dismiss_action,
+    stored_order_text,
+)
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.text import Text, upper_first
 
 _SHIPPED_IN_SHOP = "If the goods have left, cancel them here, and write them off if they came from your stock."
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
@@ -56,7 +65,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             else:
                 advice = "Compare the order with the shop. Correct it if necessary and release its hold, or cancel it."
                 actions = [release, cancel, *actions]
-        problem = conflict.description[0].upper() + conflict.description[1:]
+        problem = upper_first(stored_order_text(view, conflict.description))
         yield Item(
             kind=Kind.SHOP_CHANGE,
             key=key,
@@ -77,7 +86,9 @@ def restock_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.RETURN,
                 key=f"return-{number}-restocked",
                 tag=f"return {number} not received",
-                problem=f"Return {number} ({units}) was refunded and restocked in the shop, but is not in stock here",
+                problem=Text(
+                    f"Return {number} (", units, ") was refunded and restocked in the shop, but is not in stock here"
+                ),
                 action="Receive it without another refund. If the goods will not come back, cancel the return.",
                 actions=(receive, Action(ActionName.CANCEL_RETURN, view.order_id, number=number)),
             )

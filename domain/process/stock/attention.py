@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.text import Text, product
 
 
 def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None = None) -> dict[str, Item]:
@@ -22,15 +23,18 @@ def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
     dismiss = Action(ActionName.DISMISS, order_id, item=key)
     if supplier:
         tag = "cannot ship"
-        problem = (
-            f"No warehouse can ship {decode_id(sku)} for this order: only {supplier} has it, but it lacks the rest "
-            "of the bundle or may not ship the order"
+        problem = Text(
+            "No warehouse can ship ",
+            product(decode_id(sku)),
+            f" for this order: only {supplier} has it, but it lacks the rest of the bundle or may not ship the order",
         )
         advice = "Receive or expect the SKU at a warehouse that tracks its stock, or cancel what cannot ship."
         actions = (expect, Action(ActionName.CANCEL_ORDER, order_id), dismiss)
     else:
         tag = "unknown SKU"
-        problem = f"The order waits for {decode_id(sku)}, which no warehouse has ever received or expected"
+        problem = Text(
+            "The order waits for ", product(decode_id(sku)), ", which no warehouse has ever received or expected"
+        )
         advice = "If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU."
         actions = (Action(ActionName.SWAP_SKU, order_id, sku=sku), expect, dismiss)
     return Item(kind=Kind.UNKNOWN_SKU, key=key, tag=tag, problem=problem, action=advice, actions=actions)

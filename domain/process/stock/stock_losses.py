@@ -20,6 +20,7 @@ from orderwright.domain.process.core.context import Changes, Context, on_fulfill
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.text import Text, are, plural
 from orderwright.domain.values import Units, add_units, take_sku
 
 
@@ -57,7 +58,11 @@ def progress_of(view: OrderView, number: int) -> Progress:
 def shortage_of(stock: Stock, loss: Adjust) -> int:
     """Return how many allocated units the loss takes. Raises `CommandRefused` if it exceeds the stock on hand."""
     if stock.on_hand + loss.quantity < 0:
-        raise CommandRefused(f"cannot remove {-loss.quantity} unit(s): only {stock.on_hand} on hand", field="quantity")
+        raise CommandRefused(
+            Text("cannot remove ", plural(-loss.quantity), f": only {stock.on_hand} on hand"),
+            field="quantity",
+            code="insufficient_stock",
+        )
     return max(0, -loss.quantity - stock.unallocated())
 
 
@@ -77,9 +82,14 @@ def allocations_to_remove(stock: Stock, loss: Adjust, progress: Mapping[str, Pro
         missing -= removed[parcel_id]
     if missing:
         raise CommandRefused(
-            f"cannot reduce the stock yet: {missing} unit(s) are in parcels awaiting a response from the "
-            "carrier or warehouse; try again later",
+            Text(
+                "cannot reduce the stock yet: ",
+                plural(missing),
+                are(missing),
+                " in parcels awaiting a response from the carrier or warehouse; try again later",
+            ),
             field="quantity",
+            code="operation_pending",
         )
     return removed
 

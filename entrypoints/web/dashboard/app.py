@@ -11,9 +11,9 @@ from werkzeug.exceptions import Forbidden, HTTPException, NotFound
 from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
-from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
+from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient, reason_text
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.dashboard import item_wording, products
+from orderwright.entrypoints.web.dashboard import products
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, Login, is_same_origin
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder, static_response
@@ -109,7 +109,6 @@ class Dashboard:
             values = {**values, "order_id": builder.request.args.get("order", ORDER_IN_QUERY)}
         builder.form_action = builder.url(name, **values)
         context = RequestContext(request=builder.request, user=builder.user, runtime=self._runtime, caches=self._caches)
-        builder.protect = partial(item_wording.protect_user_texts, context, values.values())
         builder.sends_email = context.sends_email
         result = _call_view(route, context, values)
         if isinstance(result, Page):
@@ -147,5 +146,7 @@ def _error_page(error: HTTPException | OrderwrightError) -> Page:
                 "The system is unavailable. It is safe to reload this page. If this lasts, tell your administrator."
             )
             return Page("error.html", {"error": message}, 503)
+        case CommandRefused():
+            return Page("error.html", {"error": reason_text(error, with_field=True)}, 409)
         case _:
             return Page("error.html", {"error": str(error)}, 409)

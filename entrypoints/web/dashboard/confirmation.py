@@ -17,13 +17,21 @@ from typing import Any
 from msgspec import structs
 
 from orderwright.application.commands.command import Command, OrderCommand
-from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status, StockChange
+from orderwright.application.commands.result import (
+    CommandResult,
+    Effect,
+    EffectChanged,
+    Status,
+    StockChange,
+    effect_text,
+)
 from orderwright.application.queries.display_formatting import counted
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.values import Units, format_money
+from orderwright.domain.text import Text, join, upper_first
+from orderwright.domain.values import Units
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
-from orderwright.entrypoints.web.dashboard.formatting import verbatim
+from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 TIMES = "\N{MULTIPLICATION SIGN}"
@@ -64,7 +72,8 @@ def confirm(context: RequestContext, subject: str, dry_run: Callable[[], Preview
     if isinstance(preview, Redirect):
         return preview
     changed = form.get("confirmed") != ""
-    fields = {**form.to_dict(), "confirmed": preview.digest, "summary": preview.summary}
+    summary = readable(context.runtime.settings.zone, preview.summary)
+    fields = {**form.to_dict(), "confirmed": preview.digest, "summary": summary}
     data = {"subject": subject, "preview": preview, "changed": changed, "fields": fields}
     return Page("confirm.html", data, 409 if changed else 200)
 
@@ -105,7 +114,7 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
             effect=result.effect,
             details=[*_details(named), *details],
             sections=list(explain(named)) if explain else (),
-            warning=f"{warning}{_notice(result)}".strip(),
+            warning=_sentences(warning, _notice(result)),
             is_final=is_final or _is_irreversible(result.effect),
             apply=lambda: run_command(context, command, success, action, result.effect),
         )
@@ -125,7 +134,7 @@ def run_command(
 def describe(effect: Effect, action: str) -> str:
     """Describe an effect in one sentence, such as "Refund EUR 20.00". `_details` has the lines that do not fit."""
     if effect.total:
-        return f"Edit the order, for a new total of {format_money(effect.total)}"
+        return Text("Edit the order, for a new total of ", effect.total)
     units = ", ".join(unit_texts(effect.units))
     if len(effect.units) > 1:
         units = f"{sum(item.quantity for item in effect.units)} units"
@@ -134,12 +143,12 @@ def describe(effect: Effect, action: str) -> str:
     effect = replace(effect, units=(), other_orders=())
     if delivery := _describe_delivery(effect):
         effect = replace(effect, stock=(), incoming=())
-    consequences = ", ".join(filter(None, (delivery, format(effect, TIMES))))
+    consequences = join(", ", filter(None, (delivery, effect_text(effect, TIMES))))
     if action:
-        text = " and ".join(filter(None, (action.replace("{units}", units), consequences)))
+        text = join(" and ", filter(None, (action.replace("{units}", units), consequences)))
     else:
-        text = " for ".join(filter(None, (consequences, units)))
-    return text[:1].upper() + text[1:]
+        text = join(" for ", filter(None, (consequences, units)))
+    return upper_first(text)
 
 
 def _details(effect: Effect) -> list[str]:
@@ -173,7 +182,7 @@ def _with_names(
 
     def named(item: Any) -> Any:  # noqa: ANN401 - both structs and dataclasses
         copy = structs.replace if isinstance(item, Units) else replace
-        return copy(item, sku=verbatim(f"{names[item.sku]} ({item.sku})" if item.sku in names else item.sku))
+        return copy(item, sku=f"{names[item.sku]} ({item.sku})" if item.sku in names else item.sku)
 
     goods: dict[str, Any] = {field: tuple(map(named, getattr(effect, field))) for field in _GOODS}
     return replace(effect, **goods)
@@ -186,14 +195,16 @@ def _describe_delivery(effect: Effect) -> str:
     [incoming] = effect.incoming
     match effect.stock:
         case [] if incoming.outstanding:
-            return format(incoming, TIMES)
+            return effect_text(incoming, TIMES)
         case []:
             return f"stop expecting {incoming.sku} at {incoming.warehouse} in delivery {incoming.delivery}"
         case [StockChange(destination="") as receipt]:
             return f"{receipt:{TIMES}}, leaving {incoming.outstanding or 'none'} outstanding"
         case [sent] if incoming.outstanding:
             return (
-                f"{sent:{TIMES}}, to arrive on {incoming.expected_on}" if incoming.expected_on else format(sent, TIMES)
+                Text(f"{sent:{TIMES}}, to arrive on ", incoming.expected_on)
+                if incoming.expected_on
+                else format(sent, TIMES)
             )
         case _:  # lost units return to the sending warehouse, which then writes them off
             return f"{effect.stock[-1]:{TIMES}} instead of receiving the units at {incoming.warehouse}"
@@ -204,17 +215,21 @@ def unit_texts(units: Sequence[Units]) -> list[str]:
 
 
 def _notice(result: CommandResult) -> str:
-    return f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
+    return upper_first(result.notice) + "." if result.notice else ""
+
+
+def _sentences(*texts: str) -> str:
+    return join(" ", filter(None, texts))
 
 
 def _report(
     context: RequestContext, command: Command, result: CommandResult, success: Redirect, action: str
 ) -> Redirect:
     if result.refusal:
-        raise CommandRefused(f"Too late: {result.refusal.reason}")
+        raise CommandRefused(Text("Too late: ", reason_text(result.refusal)))
     notice = _notice(result)
     if result.status is Status.NO_CHANGE and notice:
-        return replace(success, message=f"Nothing changed.{notice}", is_warning=True)
+        return replace(success, message=_sentences("Nothing changed.", notice), is_warning=True)
     if result.status in _NOT_APPLIED:
         return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
     message = success.message
@@ -223,9 +238,9 @@ def _report(
         message = "This form was already submitted and was not applied again."
         summary = context.request.form.get("summary", "")
     if summary:
-        message += f" Summary: {summary}."
+        message += Text(" Summary: ", summary, ".")
     if result.effect.unbilled:
         message += " The needs-attention list shows what you can do about the unpaid goods."
     if result.awaited:
         message += " The cancellation completes once the carrier, warehouse or payment provider has answered."
-    return replace(success, message=message + notice, is_warning=not result.applied and not summary)
+    return replace(success, message=_sentences(message, notice), is_warning=not result.applied and not summary)

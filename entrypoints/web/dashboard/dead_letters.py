@@ -15,6 +15,7 @@ from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.text import Text, join
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.display_text import STEPS
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, required_reason
@@ -130,11 +131,11 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
             message = f"Already resolved by {record.noted_by}, so this request changed nothing. The order's timeline shows the outcome."
             return Redirect(message, "dead_letter", {"dead_letter_id": dead_letter_id}, is_warning=True)
         effect = manager.preview_resolution(dead_letter_id, happened=happened, reference=reference, taken=captured)
-        summary = f"Record: {'; '.join(effect)}"
+        summary = Text("Record: ", join("; ", effect))
 
         def apply() -> Redirect:
             outcome = manager.resolve(dead_letter_id, happened, reference, actor, taken=captured, expect=effect)
-            return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Summary: {summary}.")
+            return replace(_redirect_or_raise(outcome), message=Text("Dead letter resolved. Summary: ", summary, "."))
 
         warning = (
             "The order continues without this call to the external service."

@@ -13,6 +13,7 @@ from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.definitions import describe_job
+from orderwright.domain.text import Text, parts_of
 from orderwright.domain.values import NO_ADDRESS
 
 __all__ = [
@@ -281,7 +282,7 @@ def problem_tag(problem: Problem) -> str:
         return f"could not {in_words(describe_step(problem.step, problem.name))}"
     if problem.kind == Kind.HOLD and problem.name:
         return f"hold: {in_words(re.sub('^shop-(?=[0-9])', 'shop change ', problem.name)).lower()}"
-    return in_words(problem.tag)
+    return Text(*(in_words(part) if isinstance(part, str) else part for part in parts_of(problem.tag)))
 
 
 def email_description(part: int, ordinal: int) -> str:

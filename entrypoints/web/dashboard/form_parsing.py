@@ -12,7 +12,7 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.refusal import Refusal
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.entrypoints.web.dashboard.formatting import money
 
 E = TypeVar("E", bound=StrEnum)
@@ -69,7 +69,7 @@ def field_errors(error: CommandRefused) -> dict[str, str]:
     """Return the error messages by field. The key is empty for an error about the whole form."""
     if isinstance(error, Refusal):
         return {item.field.removeprefix("ship_to."): item.reason for item in error.errors}
-    return {error.field or "": error.reason}
+    return {error.field or "": reason_text(error)}
 
 
 def idempotency_key(request: Request) -> str:

@@ -8,6 +8,7 @@ from orderwright.application.stock.incoming_stock import CancelIncomingStock, Ex
 from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
+from orderwright.domain.text import Text, are, plural
 from orderwright.entrypoints.web.dashboard import stock, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
@@ -61,8 +62,10 @@ def expect(context: RequestContext) -> ViewResult:
     command = ExpectStock(*stock.stock_item(context), delivery=_delivery(context), date=_date(context))
     warning = stock.stock_warning(context, command)
     if line := _line(context, command.warehouse, command.sku, command.delivery):
-        day = f" on {line.expected_on}" if line.expected_on else ""
-        warning = f"This replaces the {line.outstanding} unit(s) that are expected{day}."
+        day = Text(" on ", line.expected_on) if line.expected_on else ""
+        warning = Text(
+            "This replaces the ", plural(line.outstanding), " that", are(line.outstanding), " expected", day, "."
+        )
     done = Redirect("Delivery saved.", "incoming", {"delivery": command.delivery})
     subject = f"Delivery {command.delivery}"
     return confirm_command(context, command, done, subject=subject, warning=warning, is_final=False)

@@ -9,7 +9,8 @@ from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
-from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, product_names
+from orderwright.entrypoints.web.dashboard.formatting import readable
+from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route, ViewResult, action_routes
@@ -28,7 +29,7 @@ def index(context: RequestContext) -> Page:
         "counts": query.counts(),
         "page": page._replace(items=items),
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
-        "product_names": product_names(context, [f"{item.problem} {item.action}" for item in items]),
+        "product_names": product_names(context, [item.problem + item.action for item in items]),
         "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
@@ -57,7 +58,7 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
     details = []
     if item := _item(context, order_id):
         names = product_names(context, [item.problem])
-        details.append(in_shop_words(context.runtime.settings.zone, item.problem, names))
+        details.append(readable(context.runtime.settings.zone, item.problem, names))
     return confirm_on_order(context, command, "Dismissed.", "Dismiss the problem", details=details)
 
 

@@ -25,7 +25,8 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import returns
 from orderwright.domain.custom_steps.events import CustomStepReturned
-from orderwright.domain.event_summary_formatting import format_parcel, format_time
+from orderwright.domain.event import summary_text
+from orderwright.domain.event_summary_formatting import format_parcel
 from orderwright.domain.fulfillment.events import COLLECTED
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
@@ -37,7 +38,8 @@ from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
 from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.streams import parse_stream
-from orderwright.domain.values import Money, format_money
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.display_text import actor_name, email_description, sentence, status
 
@@ -205,7 +207,7 @@ class _Story(Formatter):
             case payments.RefundPromised():
                 values["shares"] = event.total()
             case ShopConflictDetected():  # this event stores only a sentence
-                values["description"] = formatting.readable(self.zone, event.description)
+                values["description"] = formatting.readable(self.zone, summary_text(event))
             case StepSucceeded() if event.email_rejection():
                 values["email"] = email_description(event.part, event.ordinal)
                 values["email_rejection"] = event.email_rejection()
@@ -306,8 +308,8 @@ def _describe_hold(event: orders.HoldPlaced | orders.HoldReleased) -> str:
     if isinstance(event, orders.HoldReleased):
         return f"{hold} released"
     if event.until:
-        hold += f" until {format_time(event.until)}"
-    return f"{hold}: {event.rule_reason}" if event.rule_reason else hold
+        hold += Text(" until ", event.until)
+    return Text(hold, ": ", event.rule_reason) if event.rule_reason else hold
 
 
 def _describe_call(event: object) -> str:
@@ -315,14 +317,14 @@ def _describe_call(event: object) -> str:
     details = [f"second payment for edit {edit}"] if edit else []
     match event:
         case payments.AuthorizationStarted() | payments.CaptureStarted() | payments.RefundStarted():
-            details.append(format_money(event.amount))
+            details.append(Text(event.amount))
         case payments.OutcomeUnknown() | payments.OperationNotDone():
             details.append(event.operation)
         case returns.ReturnLabelCallStarted():
             details.append(f"{event.operation} the label for return {event.number}")
         case _:
             pass
-    return ": ".join(details)
+    return join(": ", details)
 
 
 def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:

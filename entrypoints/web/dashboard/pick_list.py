@@ -16,9 +16,10 @@ from orderwright.application.shipping.batch_shipping import BatchShipper, Planne
 from orderwright.application.shipping.batch_types import check_batch_size, parse_parcel
 from orderwright.application.shipping.pick_list import PickListEntry
 from orderwright.application.shipping.pick_list_pages import SORT_KEYS, PickListFilter, PickListPage
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.order.events import Service
+from orderwright.domain.text import Text, join
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -81,7 +82,7 @@ def ship_parcels(context: RequestContext) -> ViewResult:
         try:
             results.append(replace(plan, result=shipper.ship(plan)))
         except CommandRefused as error:
-            results.append(PlannedShipment(plan.shipment, error.reason))
+            results.append(PlannedShipment(plan.shipment, reason_text(error)))
     page = _shipping_page(context, results, is_preview=False)
     if page.data["skipped"]:
         return page
@@ -149,7 +150,7 @@ def _shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_
     if any(plan.result.status is Status.DUPLICATE for plan in plans):  # the totals would lack the earlier submission
         summary += " This form was already submitted, and no parcel was shipped twice."
     elif totals:
-        summary += f" Summary: {', '.join(totals)}."
+        summary += Text(" Summary: ", join(", ", totals), ".")
     texts = [plan.skipped for plan in plans]
     texts += [text for plan in plans if plan.question for text in plan.question.texts()]
     skus = {units.sku for plan in shipped for units in plan.result.effect.units}

@@ -4,7 +4,6 @@ This module adds the template variables that all pages use, and one-time status 
 templates escape HTML in the values that they display, and replace control characters with visible text.
 """
 
-from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, tzinfo
@@ -27,7 +26,6 @@ from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.display_formatting import format_duration
 from orderwright.entrypoints.web.dashboard import display_text, formatting
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
-from orderwright.entrypoints.web.dashboard.item_wording import in_shop_words
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect
@@ -55,7 +53,6 @@ class ResponseBuilder:
     zone: tzinfo
     user: CurrentUser | None = None
     form_action: str = ""
-    protect: Callable[[str], str] = str
     sends_email: bool = True
 
     def can_access(self, route: str) -> bool:
@@ -79,7 +76,7 @@ class ResponseBuilder:
         """Render a page. A successful page also consumes the pending flash message."""
         shows_flash = page.status == 200 and "X-Refresh" not in self.request.headers
         flash = unquote(self.request.cookies.get(FLASH_COOKIE, "")) if shows_flash else ""
-        data: Mapping[str, Any] = {
+        data: dict[str, Any] = {
             "url": self.url,
             "current_user": self.user,
             "can_access": self.can_access,
@@ -88,7 +85,6 @@ class ResponseBuilder:
             "flash": flash.removeprefix(WARNING_PREFIX),
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
             "form_action": self.form_action,
-            "protect": self.protect,
             "sends_email": self.sends_email,
             "args": self.request.args,
             "submitted": {},
@@ -104,7 +100,8 @@ class ResponseBuilder:
     def redirect(self, result: Redirect) -> Response:
         """Redirect with a flash message, so that reloading the next page does not resubmit the form."""
         response = redirect(self.url(result.route, **result.values), 303)
-        message = (WARNING_PREFIX if result.is_warning else "") + self.protect(result.message)[:MAX_FLASH_LENGTH]
+        text = formatting.readable(self.zone, result.message)
+        message = (WARNING_PREFIX if result.is_warning else "") + text[:MAX_FLASH_LENGTH]
         self.set_cookie(response, FLASH_COOKIE, quote(message), max_age=FLASH_MAX_AGE_S)
         return response
 
@@ -163,8 +160,10 @@ def _environment(zone: tzinfo) -> Environment:
         "as_json": _as_json,
         "money": formatting.money,
         "day": formatting.day,
-        "readable": pass_context(lambda context, text: formatting.readable(zone, context["protect"](text))),
-        "shop_words": pass_context(lambda context, text: in_shop_words(zone, text, context.get("product_names", {}))),
+        "readable": partial(formatting.readable, zone),
+        "shop_words": pass_context(
+            lambda context, text: formatting.readable(zone, text, context.get("product_names", {}))
+        ),
     }
     env.globals |= {"labels": display_text, "buttons": buttons, "version": _version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -17,7 +17,7 @@ from orderwright.domain.process.returns import eligibility, order_charges
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
-from orderwright.entrypoints.web.dashboard.formatting import money, verbatim
+from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -252,10 +252,10 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
         line = context.order_view(command.order_id).placed.lines_by_number().get(number)
         if line:  # the command refuses any other number
             name = context.runtime.queries.products.names([sku]).get(sku)
-            yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")
+            yield f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}."
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
-        yield verbatim(f"The replacement ships to {address}.")
+        yield f"The replacement ships to {address}."
 
 
 def _charge_details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:

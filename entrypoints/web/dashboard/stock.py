@@ -157,7 +157,7 @@ def stock_warning(context: RequestContext, command: StockCommand) -> str:
     sku = parse_id(command.sku, "sku")
     levels = context.runtime.queries.stock.levels(sku=sku, warehouse=command.warehouse, limit=1)
     is_known = levels and levels[0].known  # a backorder alone also creates a row
-    new = formatting.verbatim(f"{command.sku} is new at {command.warehouse}: check its spelling.")
+    new = f"{command.sku} is new at {command.warehouse}: check its spelling."
     return (f"On hand now: {levels[0].on_hand}." if is_known else new) + _warehouse_warning(context, command)
 
 

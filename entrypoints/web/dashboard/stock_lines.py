@@ -22,7 +22,7 @@ from orderwright.application.stock.count_batches import CountedSku, CountRun
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.stock.stock_csv import StockTable, merge_rows, pasted_table
-from orderwright.domain.errors import CommandRefused, Transient
+from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
@@ -95,7 +95,9 @@ class StockLines:
             if error.field in _FORM_FIELDS:
                 raise
             names_no_line = error.field in {"quantity", MemoryFile.NAME}
-            raise CommandRefused(error.reason if names_no_line else str(error), field="lines") from None
+            raise CommandRefused(
+                reason_text(error) if names_no_line else reason_text(error, with_field=True), field="lines"
+            ) from None
         confirmed = self.context.request.form.get("confirmed")
         pending = self._in(State.PENDING)
         digest = self._digest(pending)
@@ -263,7 +265,7 @@ def _update(line: Line, count: CountedSku) -> None:
         line.note = "" if is_plain else count.notice
     if count.refusal:
         line.state = State.SKIPPED
-        line.note = count.refusal.reason
+        line.note = reason_text(count.refusal)
     elif count.is_recorded:
         line.state = State.BOOKED
     elif count.is_repeat:

@@ -24,6 +24,7 @@ from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.domain.order.prices import AmountDue, EmailDetails, PricedItem
 from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, NotifyCustomer, Pending, Refused
 from orderwright.domain.personal import require_decrypted
+from orderwright.domain.text import Text
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer, RenderedEmail
@@ -63,6 +64,7 @@ class SmtpNotifier:
         if address := self.warehouses.get(facts.get("warehouse", "")):
             facts["return_address"] = _format_address(address)
         details = request.details
+        facts |= {name: Text(*parts) for name, parts in details.fact_parts}
         if details.due:
             facts |= self._payment_variables(request.order_id, details.due)
         if details.approval and self._has_custom_return_emails(facts):

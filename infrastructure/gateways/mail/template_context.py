@@ -13,13 +13,17 @@ from babel import Locale
 from orderwright.application.queries.locale_formatting import amount, format_deadline
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.order.prices import EmailDetails, PricedItem
+from orderwright.domain.process.orders.notifications import list_lines
+from orderwright.domain.text import product, values_of
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]
 
 _REASONS: tuple[Variables, ...] = tuple({"reason": str(reason)} for reason in CancelReason)
 
-_LINES: tuple[Variables, ...] = tuple({"lines": f"2 x A, 1 x B{more}"} for more in ("", ", and 3 more"))
+_A = product("A", 2)
+_B = product("B", 1)
+_LINES: tuple[Variables, ...] = tuple({"lines": list_lines([_A, _B], more=more)} for more in (0, 3))
 
 _RETURNS: tuple[Variables, ...] = tuple(
     {**lines, "return_number": "1", "warehouse": "MAIN", "return_address": address}
@@ -37,9 +41,9 @@ _RETURN_EMAILS: Mapping[str, tuple[Variables, ...]] = {
 _EDITS: tuple[Variables, ...] = tuple(
     {"lines": added, "removed": removed, "change": change, "amount": "700", "currency": "EUR", "second_payment": paid}
     for added, removed, change, paid in (
-        ("2 x A, and 3 more", "1 x B, and 3 more", "none", "0"),
-        ("2 x A", "", "higher", "700"),
-        ("", "1 x B", "lower", "0"),
+        (list_lines([_A], more=3), list_lines([_B], more=3), "none", "0"),
+        (_A, "", "higher", "700"),
+        ("", _B, "lower", "0"),
     )
 )
 
@@ -77,8 +81,6 @@ OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "r
 """Emails that not every shop sends. A language may omit them, in which case English is used."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
-_MORE_SUFFIX = re.compile(r", and (\d+) more$")
-_LINE_SEPARATOR = re.compile(r", (?=\d+ x )")
 
 
 def one_line(text: str) -> str:
@@ -121,6 +123,6 @@ def item_variables(details: EmailDetails, locale_: Locale) -> dict[str, object]:
 
 def _split_lines(text: str) -> tuple[list[str], int]:
     """Return the listed lines, and the number of lines that were left out."""
-    more = _MORE_SUFFIX.search(text)
-    listed = text[: more.start()] if more else text
-    return [one_line(line) for line in _LINE_SEPARATOR.split(listed) if line], int(more[1]) if more else 0
+    values = values_of(text)
+    listed = [one_line(value.text) for value in values if value.sku]
+    return listed, sum(value.quantity or 0 for value in values if not value.sku)

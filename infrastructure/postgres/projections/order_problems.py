@@ -14,7 +14,9 @@ from orderwright.application.projections.order_problems import (
     linked_orders,
 )
 from orderwright.application.projections.projection import Projection, SqlRowStore, Table
+from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.streams import ORDER_CATEGORIES
+from orderwright.domain.text import Part, Text
 from orderwright.infrastructure.postgres.projections.order_histories import ORDERS_PER_READ, read_histories
 from orderwright.infrastructure.postgres.queries import load
 
@@ -33,7 +35,7 @@ class Attention(Projection):
         "attention_items_v1",
         dict.fromkeys(["order_id", "key", "kind", "tag", "problem", "action", "command"], "text")
         | {"amount": "bigint", "currency": "text", "since": "timestamptz", "placed_position": "bigint"}
-        | {"actions": "jsonb"},
+        | {"actions": "jsonb", "parts": "jsonb"},
         key=["order_id", "key"],
     )
 
@@ -52,9 +54,16 @@ class Attention(Projection):
             for item, since in dated_items(order_id, histories):
                 texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
                 amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
-                rows.append((order_id, *texts, *amount, since, history[0].position, to_builtins(item.actions)))
+                documents = to_builtins([item.actions, _parts(item)])
+                rows.append((order_id, *texts, *amount, since, history[0].position, *documents))
         store.execute(_SQL["clear"], {"orders": list(histories)}, prepare=False)
         store.insert(self.items, rows)
+
+
+def _parts(item: Item) -> dict[str, tuple[Part, ...]]:
+    """Return the parts of the item's sentences by column, except for plain strings."""
+    texts = {"tag": item.tag, "problem": item.problem, "action": item.action}
+    return {column: text.parts for column, text in texts.items() if isinstance(text, Text)}
 
 
 def _with_linked_orders(store: SqlRowStore, order_ids: list[str], *, up_to: int) -> dict[str, list[RecordedEvent]]:

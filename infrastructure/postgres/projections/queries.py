@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime
 from typing import Any
 
-from msgspec import convert
+from msgspec import convert, json
 from psycopg.sql import SQL
 
 from orderwright.application.projections import query_interface
@@ -18,6 +18,7 @@ from orderwright.domain.process.core.attention_item import Action
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
+from orderwright.domain.text import Part, Text
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections.order_list import count_backordered, period_totals, statements
 from orderwright.infrastructure.postgres.queries import load
@@ -49,8 +50,7 @@ class ReadModelQueries:
                 if len(rows) == limit:
                     break
         return [
-            query_interface.ListedOrder(OrderSummary(*row[:-1]), [query_interface.Problem(*item) for item in row[-1]])
-            for row in rows
+            query_interface.ListedOrder(OrderSummary(*row[:-1]), [_problem(*item) for item in row[-1]]) for row in rows
         ]
 
     def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]:
@@ -84,9 +84,7 @@ class ReadModelQueries:
         """Return needs-attention items, newest first. `after` is the previous page's last (since, order ID, key)."""
         since, order, key = after or (None, "", "")
         rows = self._attention_rows("page", kind=kind, limit=limit, since=since, order=order, key=key, stalled=stalled)
-        return [
-            query_interface.AttentionRow._make([*row, convert(actions, tuple[Action, ...])]) for *row, actions in rows
-        ]
+        return [_attention_row(row, actions, parts) for *row, actions, parts in rows]
 
     def attention_counts(self, *, stalled: bool) -> dict[str, int]:
         """Return the number of needs-attention items by kind."""
@@ -219,3 +217,14 @@ class ReadModelQueries:
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         return self._database.rows(_SQL[name], arguments, binary=True)
+
+
+def _problem(kind: str, tag: str, step: str, name: str, parts: str | None) -> query_interface.Problem:
+    text = Text(*json.decode(parts, type=list[Part])) if parts else tag
+    return query_interface.Problem(kind, text, step, name)
+
+
+def _attention_row(columns: Sequence[object], actions: object, parts: object) -> query_interface.AttentionRow:
+    row = query_interface.AttentionRow._make([*columns, convert(actions, tuple[Action, ...])])
+    texts = {column: Text(*items) for column, items in convert(parts or {}, dict[str, list[Part]]).items()}
+    return row._replace(problem=texts.get("problem", row.problem), action=texts.get("action", row.action))

@@ -76,20 +76,20 @@ GROUP BY d.delivery
 
 -- name: page
 (SELECT i.kind, i.order_id, i.key, i.since, i.problem, i.action, i.command, i.amount, i.currency, NULL::bigint,
-    '', '', i.actions
+    '', '', i.actions, i.parts
 FROM attention_items_v1 i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter, i.step, i.subject, '[]'
+(SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter, i.step, i.subject, '[]', NULL
 FROM ({job_items}) AS i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, '', '', '', NULL, NULL, NULL, '', i.sku, '[]'
+(SELECT i.kind, i.order_id, i.key, i.since, '', '', '', NULL, NULL, NULL, '', i.sku, '[]', NULL
 FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_summary_v1 s USING (order_id)) AS i
 {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, '', i.shop, '[]'
+(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, '', i.shop, '[]', NULL
 FROM ({shop_items}) AS i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.delivery, '', '', NULL, NULL, NULL, '', i.stream, '[]'
+(SELECT i.kind, i.order_id, i.key, i.since, i.delivery, '', '', NULL, NULL, NULL, '', i.stream, '[]', NULL
 FROM ({count_requests}) AS i {one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 

@@ -9,14 +9,15 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
     s.paid, s.returned, s.payment_phase, s.is_payment_routine,
-    ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, '')]
+    ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, ''),
+            i.parts ->> 'tag']
         FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
-        || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject]
+        || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject, NULL]
             FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
         || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM unknown_skus)
             THEN ARRAY(
                 SELECT DISTINCT ARRAY['unknown_sku',
-                    CASE WHEN u.sku = ANY (%(supplied)s::text[]) THEN 'cannot ship' ELSE 'unknown SKU' END, '', '']
+                    CASE WHEN u.sku = ANY (%(supplied)s::text[]) THEN 'cannot ship' ELSE 'unknown SKU' END, '', '', NULL]
                 FROM unknown_skus u WHERE u.order_id = s.order_id) END
 FROM (
     SELECT f.placed_position FROM (

@@ -207,3 +207,16 @@ def test_no_item_recommends_a_charge_after_an_erasure(operator):
         assert "charge_again" not in [action["name"] for action in item["actions"]]
     operator.run(listed["command"])
     assert operator.items() == []
+
+
+def test_the_migration_gives_an_item_of_an_earlier_release_its_values(operator):
+    operator.place()
+    operator.run("orders hold o1 --until 2100-01-01T20:00:00")
+    operator.items()
+    with psycopg.connect(operator.database) as connection:
+        connection.execute("ALTER TABLE attention_items_v1 DROP COLUMN parts")
+        connection.execute((ROOT / "migrations/0090_attention_values.sql").read_bytes())
+    assert "2100-01-01 20:00 UTC" in operator.run("attention list").stdout
+    operator.items()
+    [row] = json.loads(operator.run("attention list --json").stdout)
+    assert [value["time"] for value in row["values"]] == ["2100-01-01T20:00:00Z"]

@@ -5,6 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from orderwright.domain.text import Text, are, plural, product
+from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import formatting
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -33,13 +35,24 @@ def test_a_time_is_shown_in_the_time_zone_of_the_shop():
 
 
 def test_amounts_and_times_in_a_sentence_are_reformatted():
-    sentence = "EUR 1200.50, JPY 1499 or KWD -1.500 on 2027-01-04, until 2026-12-26 23:53 UTC. Pay EUR 5.00."
-    expected = "€1,200.50, ¥1,499 or -KWD 1.500 on Jan 4, 2027, until Dec 27, 2026, 00:53. Pay €5.00."
-    assert formatting.readable(BERLIN, sentence) == expected
+    at = datetime(2026, 12, 26, 23, 53, tzinfo=UTC)
+    sentence = Text("Pay ", Money(amount=120050, currency="EUR"), " by ", at.date(), " or ", at)
+    assert sentence == "Pay EUR 1200.50 by 2026-12-26 or 2026-12-26 23:53 UTC"
+    assert formatting.readable(BERLIN, sentence) == "Pay €1,200.50 by Dec 26, 2026 or Dec 27, 2026, 00:53"
 
 
-@pytest.mark.parametrize(
-    "text", ["3 x CUP 2", "SKU 12.50", "GIFT-EUR 5.00", "JPY 1,499", "delivery 2026-12-27", "on 2026-13-45", "€5.00"]
-)
-def test_text_that_only_resembles_an_amount_or_a_day_stays(text):
-    assert formatting.readable(BERLIN, text) == text
+@pytest.mark.parametrize("words", ["", "The order waits for ", "Nobody has ever seen "])
+def test_a_product_is_named_whatever_the_words_before_it_are(words):
+    sentence = Text(words, product("TEE L"), ", ", product("POSTER 30 x 40", 2))
+    shown = formatting.readable(BERLIN, sentence, {"TEE": "Tea", "TEE L": "a_b EUR 1.00"})
+    assert shown == f"{words}a_b EUR 1.00 (TEE L), 2 \N{MULTIPLICATION SIGN} POSTER 30 x 40"
+
+
+@pytest.mark.parametrize("text", ["waits for TEE", "3 x TEE", "Voucher EUR 25.00", "on 2026-12-27", "1 unit(s)"])
+def test_a_text_of_a_user_keeps_its_spelling(text):
+    assert formatting.readable(BERLIN, Text(text, ": ", product(text)), {"TEE": "Tea"}) == f"{text}: {text}"
+
+
+@pytest.mark.parametrize(("count", "shown"), [(1, "1 unit is"), (2, "2 units are")])
+def test_a_count_has_the_singular_or_the_plural(count, shown):
+    assert formatting.readable(BERLIN, Text(plural(count), are(count))) == shown

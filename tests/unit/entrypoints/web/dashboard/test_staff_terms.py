@@ -2,14 +2,19 @@
 
 from datetime import UTC
 
-from orderwright.entrypoints.web.dashboard.formatting import readable, verbatim
+from orderwright.application.commands.result import Effect, StockChange, effect_text
+from orderwright.domain.text import product, upper_first
+from orderwright.domain.values import Money
+from orderwright.entrypoints.web.dashboard.formatting import readable
 
 
 def test_units_get_their_singular_or_plural_and_a_capture_is_a_charge():
-    sentence = "Capture EUR 5.00: 1 unit(s) are reserved, and 2 paid unit(s) of 1 more SKU(s) remain"
-    assert readable(UTC, sentence) == "Charge €5.00: 1 unit is reserved, and 2 paid units of 1 more SKU remain"
+    effect = Effect(captured=Money(amount=500, currency="EUR"), stock=(StockChange("north", "cup", 2),) * 11)
+    shown = readable(UTC, upper_first(effect_text(effect, "x")))
+    assert shown.startswith("Charge €5.00, ")
+    assert shown.endswith(", add 2 units of 1 more SKU")
 
 
 def test_a_product_name_keeps_these_terms():
     name = "Video capture USB 3, 2 unit(s)"
-    assert readable(UTC, verbatim(name)).split() == name.split()
+    assert readable(UTC, product(name)) == name

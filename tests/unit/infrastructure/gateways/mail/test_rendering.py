@@ -9,6 +9,8 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import EmailDetails, PricedItem
+from orderwright.domain.process.orders.notifications import list_lines
+from orderwright.domain.text import product as sku_text
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
@@ -139,9 +141,9 @@ def test_tracking_link_defaults_to_the_carrier_page() -> None:
 
 def test_cancelled_lines_handle_commas_and_markup_in_skus(write_template: Write, tmp_path: Path) -> None:
     write_template("_layout.html", "{% block letter %}{% endblock %}")
-    facts = {"reason": "inventory", "lines": "2 x tea, green, 1 x <b>, and 3 more"}
+    facts = {"reason": "inventory", "lines": list_lines([sku_text("tea, 5 x green", 2), sku_text("<b>", 1)], more=3)}
     email = render("lines_cancelled", facts, directory=tmp_path, language="de")
-    assert "- 2 x tea, green\n- 1 x <b>\n- und 3 weitere\n" in email.text
+    assert "- 2 x tea, 5 x green\n- 1 x <b>\n- und 3 weitere\n" in email.text
     assert "<bdi>1 x &lt;b&gt;</bdi>" in (email.html or "")
 
 
