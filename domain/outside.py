@@ -324,6 +324,10 @@ class LabelBought(Struct, frozen=True, kw_only=True):
     forms: tuple[LabelDocument, ...] = ()
 
 
+class LabelWithoutFile(LabelBought, frozen=True, kw_only=True):
+    """A label that a status lookup returned without its file, which was not stored with the purchase either."""
+
+
 class RefundLabel(Struct, frozen=True, kw_only=True):
     """Request to refund an unused shipping label."""
 

@@ -36,6 +36,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.PAYMENT_CHECK: HealthCheck("payment checks"),
     Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
     Kind.VOIDED_LABEL: HealthCheck("voided labels"),
+    Kind.LABEL_FILE: HealthCheck("label files"),
     Kind.SHOP_CHANGE: HealthCheck("shop changes"),
     Kind.SHOP_SYNC: HealthCheck("shop orders"),
     Kind.RETURN: HealthCheck("returns"),

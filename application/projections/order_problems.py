@@ -31,7 +31,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured),
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
         *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.AuthorizationExpiryEstimated),
-        *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
+        *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
         *(orders.StockReserved, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
@@ -40,7 +40,13 @@ ROUTINE_EVENTS = frozenset(
 )
 """An order that has only these events never needs attention."""
 ROUTINE_BY_CONTENT = frozenset[type[Any]](
-    {StepSucceeded, ShopOrderRead, custom_steps.CustomStepReturned, custom_steps.CustomStepSignaled}
+    {
+        StepSucceeded,
+        parcels.LabelPurchased,
+        ShopOrderRead,
+        custom_steps.CustomStepReturned,
+        custom_steps.CustomStepSignaled,
+    }
 )
 """The events whose fields `is_routine` reads."""
 
@@ -49,6 +55,8 @@ def is_routine(envelope: EventEnvelope) -> bool:
     """Return whether the event is part of normal processing, so that its order need not be checked for problems."""
     if envelope.kind is StepSucceeded:
         return not envelope.event.email_rejection()
+    if envelope.kind is parcels.LabelPurchased:
+        return not envelope.event.lacks_file
     if envelope.kind is ShopOrderRead:
         return not envelope.event.uncaptured
     if envelope.kind in ROUTINE_BY_CONTENT:

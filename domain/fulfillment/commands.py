@@ -232,6 +232,7 @@ class RecordLabel(TimedCommand, frozen=True, kw_only=True):
     tracking_url: str = ""
     voidable: bool = False
     paper_forms: int = 0
+    lacks_file: bool = False
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open != "label":
@@ -247,6 +248,7 @@ class RecordLabel(TimedCommand, frozen=True, kw_only=True):
                 tracking_url=self.tracking_url,
                 voidable=self.voidable,
                 paper_forms=self.paper_forms,
+                lacks_file=self.lacks_file,
             )
         ]
 

@@ -80,10 +80,11 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     outside Orderwright, and `tracking` is an internal ID instead of a tracking number.
 
     `voidable` is true if staff can void the label directly at the shipping provider. `paper_forms` is the number of
-    customs forms that the provider did not file electronically, and that staff must print.
+    customs forms that the provider did not file electronically, and that staff must print. `lacks_file` is true if a
+    status lookup found the purchase but returned no label file.
     """
 
-    SCHEMA = 4
+    SCHEMA = 5
 
     key: str
     tracking: str
@@ -94,6 +95,7 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     tracking_url: str = ""
     voidable: bool = False
     paper_forms: int = 0
+    lacks_file: bool = False
 
     def _summary(self) -> str:
         if not self.followed:

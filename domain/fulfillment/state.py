@@ -36,6 +36,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     address: int = 0  # the version of the shipping address on the label; see `LabelStarted`
     label_error: str = ""  # the carrier's code if it rejected the latest label request
     paper_forms: int = 0  # the number of customs forms to print with the last purchased label
+    lacks_file: bool = False  # the file of that label was lost
     voidable: bool = False  # staff can void the current label at the shipping provider
     voided: bool = False
     outdated: bool = False  # the contents have changed since the current label was bought
@@ -336,6 +337,7 @@ def _apply_label_purchased(parcel: Fulfillment, event: events.LabelPurchased) ->
         tracking_url=event.tracking_url,
         voidable=event.voidable,
         paper_forms=event.paper_forms,
+        lacks_file=event.lacks_file,
         voidable_labels=voidable_labels,
         label_error="",
     )

@@ -5,7 +5,8 @@ Business logic therefore handles personal data only in encrypted form.
 This module also encrypts shipping label files and the data of custom steps, and decrypts them when they are needed.
 
 The worker stores a label's files in the commit that records the purchase. If the response is lost before that commit,
-the next attempt starts with a status lookup, in which every carrier must return the files again.
+the next attempt starts with a status lookup, in which every carrier must return the files again. If it returns none,
+the label is marked, so that staff learn of it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -30,6 +31,7 @@ from orderwright.domain.outside import (
     CustomStepResult,
     FindLostCalls,
     LabelBought,
+    LabelWithoutFile,
     LostCall,
     LostCalls,
     NotifyCustomer,
@@ -41,7 +43,7 @@ from orderwright.domain.outside import (
     StepSubject,
     VoidPayment,
 )
-from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, parse_stored_token
+from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, parse_stored_token, require_decrypted
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -104,18 +106,41 @@ class DecryptingGateway:
         request = replace(request, person=person)
         if isinstance(request, NotifyCustomer):
             request = self._with_label_and_link(request, encrypted.owner)
+        if isinstance(request, BuyLabel):
+            return self._buy_label(request, encrypted.owner, before_acting, inquire_first=inquire_first, act=act)
         send = partial(self._gateway.call, inquire_first=inquire_first, act=act, before_acting=before_acting)
         response = (
             _send_linked_email(send, request) if self._links and isinstance(request, NotifyCustomer) else send(request)
         )
-        if isinstance(response, LabelBought):
-            reach("after_label_purchase", order_of_key(request.key))
-            return self._encrypt_label(response, request.key, encrypted.owner, person, may_defer=True)
         return self._without_personal_data(response, request.key, encrypted.owner, person)
 
     def encrypt_note(self, owner: str, message: str) -> Note:
         """Encrypt a service's message. A spam filter's reply may quote the customer's link, which is never stored."""
         return self._key_store.encrypt_note(owner, redact_tokens(message) if self._links else message)
+
+    def _buy_label(
+        self, request: BuyLabel, owner: str, before_acting: Callable[[], object], *, inquire_first: bool, act: bool
+    ) -> Answer:
+        is_from_lookup = True
+
+        def before_buying() -> None:
+            nonlocal is_from_lookup
+            is_from_lookup = False
+            before_acting()
+
+        response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_buying)
+        if not isinstance(response, LabelBought):
+            return response
+        reach("after_label_purchase", order_of_key(request.key))
+        if is_from_lookup:
+            response = self._mark_lost_file(response, request.key)
+        may_defer = not isinstance(response, LabelWithoutFile)  # `LabelWithFiles` would drop the mark
+        return self._encrypt_label(response, request.key, owner, require_decrypted(request.person), may_defer=may_defer)
+
+    def _mark_lost_file(self, label: LabelBought, key: str) -> LabelBought:
+        if label.document or not label.followed or self._labels is None or run_blocking(lambda: self._read_label(key)):
+            return label
+        return LabelWithoutFile(**asdict(label))
 
     def _with_label_and_link(self, request: NotifyCustomer, owner: str) -> NotifyCustomer:
         label = run_blocking(lambda: self._read_label(request.label_key)) if request.label_key else request.label
@@ -133,7 +158,7 @@ class DecryptingGateway:
         if isinstance(response, CustomStepResult):
             return replace(response, data=self._encrypt_data(owner, str(response.data)))
         if isinstance(response, LabelBought):
-            return self._encrypt_label(response, key, owner, person, may_defer=False)
+            return self._encrypt_label(self._mark_lost_file(response, key), key, owner, person, may_defer=False)
         return response
 
     def _read_payments(self, request: ReadPayments, before_acting: Callable[[], object]) -> Answer:

@@ -7,8 +7,7 @@ from functools import partial
 from typing import Any
 from uuid import uuid4
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
 from orderwright.application.ports.providers import Options, Provider, Service, Webhook, WebhookParser
 from orderwright.application.settings.startup_settings import PROVIDER_NAME, Settings
@@ -18,7 +17,7 @@ from orderwright.domain.streams import order_of_key
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.provider import AdapterContext, EventParser, ProviderDescription
 
-log = structlog.get_logger()
+log = get_logger()
 
 _MAX_ID_LENGTH = 1000
 

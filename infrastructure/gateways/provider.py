@@ -104,6 +104,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     - `webhook_secret_setting`: the name of the setting that enables `webhooks`.
     - `webhook_reader`: is built even if the provider is not selected, because the inbox may still hold its webhooks.
     - `missing`: yields the settings that the provider requires and that have no value.
+    - `initial_settings`: what `orderwright init` writes where new installations need another default.
     - `is_live`: whether the settings hold a key that spends real money. It makes no request.
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `check`: runs after the adapter's `mode` in a health check, and returns or raises any further problem.
@@ -119,6 +120,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     is_url_scheme: bool = False
     may_share_adapter: bool = False
     missing: Callable[[Settings], Iterable[MissingSetting]] = lambda _settings: ()
+    initial_settings: Mapping[str, object] = {}
     is_live: Callable[[Settings], bool] = lambda _settings: False
     is_simulated: Callable[[Settings], bool] = lambda _settings: False
     check: Callable[[Any, Settings], str | None] = lambda _adapter, _settings: None

@@ -78,6 +78,7 @@ def order_rules() -> tuple[Rule, ...]:
         returns.kept_charges_items,
         returns.found_parcel_items,
         shipping.voided_label_items,
+        shipping.label_file_items,
         shops.change_items,
         shops.conflict_items,
         payments.shop_payment_items,

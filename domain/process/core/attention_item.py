@@ -196,6 +196,7 @@ class Kind(StrEnum):
     PAYMENT_CHECK = "payment_check"
     UNDELIVERED = "undelivered"
     VOIDED_LABEL = "voided_label"
+    LABEL_FILE = "label_file"
     SHOP_CHANGE = "shop_change"
     RETURN = "return"
     RETURN_LABEL = "return_label"

@@ -1,4 +1,4 @@
-"""The needs-attention items for goods that left unplanned, and for parcels that left with a voided label."""
+"""The needs-attention items for goods that left unplanned, and for parcels with a voided or lost label."""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -77,6 +77,21 @@ def voided_label_items(view: OrderView) -> Iterator[Item]:
                     *_outcome_actions(view, number),
                     dismiss_action(view, f"voided-label-{number}"),
                 ),
+            )
+
+
+def label_file_items(view: OrderView) -> Iterator[Item]:
+    """Yield the parcels on the pick list whose label staff cannot print."""
+    for number, parcel in view.fulfillments.items():
+        if parcel.lacks_file and parcel.picking and parcel.may_be_packed():
+            key = f"label-file-{number}-{parcel.labels}"
+            yield Item(
+                kind=Kind.LABEL_FILE,
+                key=key,
+                tag=f"parcel {number} has no label file",
+                problem=f"The label of parcel {number} was bought, but the carrier's status lookup returned no file",
+                action="Print the label at the carrier, or ship the parcel with another label.",
+                actions=(Action(ActionName.SHOW_ORDER, view.order_id), dismiss_action(view, key)),
             )
 
 

@@ -52,6 +52,7 @@ def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, conte
                 tracking_url=response.tracking_url,
                 voidable=response.voidable,
                 paper_forms=response.paper_forms,
+                lacks_file=isinstance(response, outside.LabelWithoutFile),
             )
             return StepResult(changes=on_fulfillment(view, key.part, bought))
         case outside.Refused(code=code):

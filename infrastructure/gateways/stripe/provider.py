@@ -108,6 +108,7 @@ STRIPE: ProviderDescription = ProviderDescription(
     webhooks=_webhook_source,
     listing=lambda gateway: gateway.listing,
     missing=_missing,
+    initial_settings={"stripe_multicapture": False},
     is_live=_is_live,
     is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
     check=lambda gateway, _settings: gateway.check_permissions(),

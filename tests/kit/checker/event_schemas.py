@@ -552,13 +552,14 @@ SHAPES_4: dict[str, dict[str, Any]] = {
     "OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"},
 }
 SHAPES_5: dict[str, dict[str, Any]] = {
+    "LabelPurchased": {**SHAPES_4["LabelPurchased"], "lacks_file?": "flag"},
     "OrderPlaced": {
         **SHAPES_4["OrderPlaced"],
         "pickup_at?": "nonblank",
         "shop?": "nonblank",
         "shop_order_id?": "nonblank",
         "shop_order_number?": "nonblank",
-    }
+    },
 }
 SHAPES_6: dict[str, dict[str, Any]] = {
     "OrderPlaced": {

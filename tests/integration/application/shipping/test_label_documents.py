@@ -67,6 +67,30 @@ def test_a_file_survives_a_version_conflict(shop, labels):
     assert_bought_once(shop, labels, lookups=0)
 
 
+def test_a_parcel_needs_attention_until_it_ships_if_the_lookup_returns_no_file(shop, labels, database):
+    def kinds():
+        catch_up(database)
+        return shop.store.sql("SELECT kind FROM attention_items_v1")
+
+    carrier = shop.world.services.carrier
+    inquire = carrier.inquire
+    carrier.inquire = lambda request: replace(inquire(request), document=None)
+    [first] = shop.workers
+    drive(shop, lambda: shop.world.requests(BuyLabel), wake_ready_jobs=True)
+    shop.store.release(first.lease.current)
+    second = shop.worker(policy=first.loop.settings.policy)
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), second, wake_ready_jobs=True)
+    assert kinds() == [("label_file",)]
+    shop.handler.execute(ShipParcel("o1", parcel=1), actor="test")
+    assert kinds() == []
+
+
+def test_a_carrier_that_sells_a_label_without_a_file_needs_no_attention(shop, labels):
+    shop.world.services.behave(sample_labels=False)
+    buy(shop)
+    assert not shop.view("o1").fulfillments[1].lacks_file
+
+
 def test_the_next_owner_of_a_job_fetches_a_lost_file_again(shop, labels):
     [first] = shop.workers
     drive(shop, lambda: shop.world.requests(BuyLabel), wake_ready_jobs=True)

@@ -160,6 +160,18 @@ def test_an_adapter_that_declares_nothing_need_not_know_a_token(pipeline, adapte
     assert pipeline.client.get_order("o1").outcome == "cancelled"
 
 
+@pytest.mark.parametrize("is_declared", [False])
+def test_a_sync_refunds_an_order_that_closed_without_knowing_its_payment(pipeline, server):
+    payment = server.account.payments.pop(server.account.checkout(TOTAL)["id"])
+    pipeline.client.submit(order("o1", payment["id"]))
+    pipeline.client.execute(c.CancelOrder("o1"))
+    pipeline.run_until_idle()
+    server.account.payments[payment["id"]] = payment
+    assert cli("payments sync o1").exit_code == 0
+    pipeline.run_until_idle()
+    assert kept(payment) == 0
+
+
 def test_waiting_orders_show_their_payments_and_ship_later(pipeline, server):
     paid, authorized = (server.account.checkout(TOTAL, captured=captured) for captured in (True, False))
     pipeline.client.submit(order("paid", paid["id"], not_before=in_a_week()))
