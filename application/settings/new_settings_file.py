@@ -21,7 +21,13 @@ def write_settings(path: Path, values: Mapping[str, Any], *, group_id: int | Non
     removes the files that it has created.
     """
     files = {path.with_name(name): f"{value}\n" for name, value in values.items() if is_secret(name)}
-    files[path] = _render(path, values)
+    option_files: dict[str, dict[str, Path]] = {}
+    for provider, options in values.get("providers", {}).items():
+        for option, value in options.items():
+            target = path.with_name(f"provider_{provider}_{option}")
+            files[target] = f"{value}\n"
+            option_files.setdefault(provider, {})[f"{option}_file"] = target
+    files[path] = _render(path, {**values, "providers": option_files} if option_files else values)
     path.parent.mkdir(parents=True, exist_ok=True)
     with ExitStack() as undo:
         for target, text in files.items():

@@ -96,6 +96,14 @@ class Gateway:
             missing.append("master_key (in production, a key from `orderwright customers master-key`)")
         return missing
 
+    def initial_settings(self) -> dict[str, object]:
+        """Return the settings that a new installation with these providers starts with. Raises `Misconfigured`."""
+        values: dict[str, object] = {}
+        for service in providers.SERVICES:
+            if provider := providers.load(service, self._settings):
+                values.update(provider.initial_settings)
+        return values
+
     def require_settings(self) -> None:
         """Raise `Misconfigured`, listing every missing setting, if a worker cannot start without one of them."""
         if any(setting.stops_worker for setting in missing_settings(self._settings)):

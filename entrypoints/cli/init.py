@@ -100,9 +100,7 @@ def init(
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)
-    if "stripe_secret_key" in values:
-        values["stripe_multicapture"] = False
-    _check(values)
+    values = _check(values)
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")
 
@@ -131,6 +129,11 @@ def _given_values(cli: Cli) -> Values:
     for name, origin in origins.items():
         if origin != "default" and is_secret(name):
             values[name] = getattr(settings, name).get_secret_value()
+    if settings.providers:
+        values["providers"] = {
+            name: {option: value.get_secret_value() for option, value in options.items()}
+            for name, options in settings.providers.items()
+        }
     if origins["data_dir"] != "default":
         values["data_dir"] = str(settings.data_dir.absolute())
     return values
@@ -190,9 +193,11 @@ def _validate(values: Values) -> "Settings":
     return load(values, environment={}, file=Path(os.devnull))[0]
 
 
-def _check(values: Values) -> None:
-    """Raise `Misconfigured` if a required setting is missing or an adapter refuses its settings."""
+def _check(values: Values) -> Values:
+    """Add the providers' initial settings. Raise `Misconfigured` if a setting is missing or an adapter refuses one."""
     from orderwright.entrypoints.bootstrap.external_services import Gateway
 
     with ExitStack() as exit_stack:
+        values = Gateway(_validate(values), exit_stack).initial_settings() | values
         Gateway(_validate(values), exit_stack).check_offline()
+    return values

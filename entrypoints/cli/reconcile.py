@@ -84,7 +84,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     and all entries of a --statement or --count file. It does not find or repeat older differences, and it trusts the
     stock snapshots. With Stripe's API, the period can be at most 30 days.
 
-    With Stripe and no --statement, the command reads every payment through the API, 100 per request, and skips other
+    With Stripe or a custom provider's `listing`, and no --statement, the command reads every payment, and skips other
     installations' payments. Captures and refunds made in the Stripe Dashboard match once a worker has recorded them.
 
     A Stripe payments export needs the columns `id`, `Created (UTC)`, `Amount`, `Amount Refunded`, `Currency`, `Status`,

@@ -50,6 +50,7 @@ def describe(service: Service, path: str) -> ProviderDescription:
         webhooks=webhooks,
         listing=declared.listing,
         test_payment=declared.test_payment,
+        initial_settings={"sync_payments": True} if declared.checkout_prefixes or declared.listing else {},
         may_share_adapter=declared is not target,
     )
 

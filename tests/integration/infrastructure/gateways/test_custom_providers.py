@@ -258,6 +258,15 @@ def test_options_come_from_the_file_from_secret_files_and_from_variables(declare
         options.require("url")
 
 
+def test_init_writes_settings_with_which_the_provider_works(server, tmp_path):
+    config = tmp_path / "orderwright.toml"
+    options = {"provider_examplepay_url": server.url, "provider_examplepay_api_key": "test_key"}
+    assert cli(f"init --payment-service examplepay:PROVIDER --config {config}", OFFLINE | options).exit_code == 0
+    assert "test_key" not in config.read_text()
+    health = next(Gateway(load(environment={}, file=config)[0], ExitStack()).check_services())
+    assert health.remark == "test mode"
+
+
 def test_the_adapter_of_a_factory_is_closed_with_the_worker_and_not_by_a_health_check(declare, adapter):
     closed = []
     adapter.close = lambda: closed.append(True)
