@@ -89,7 +89,7 @@ def test_a_manual_warehouse_waits_for_the_ship_command(pipeline):
     assert pipeline.client.get_order("A-1").outcome == "delivered"
 
 
-@pytest.mark.parametrize("orderwright_settings", [{"payment_service": "shop.payments:gateway"}])
+@pytest.mark.parametrize("orderwright_settings", [{"payment_service": "stripe"}])
 def test_real_services_are_refused(request, orderwright_settings):
     with pytest.raises(Misconfigured, match="remove the setting payment_service"):
         request.getfixturevalue("orderwright_pipeline")

@@ -74,7 +74,7 @@ def test_example_warehouse_ships_a_scanned_parcel(program: Program, simulator: S
     webhook_port = reserve_port()
     token_env = {"ORDERWRIGHT_SERVICE_TOKEN": TOKEN}
     with (
-        warehouse(program, "live", HOOK=f"http://127.0.0.1:{webhook_port}/webhooks/services") as url,
+        warehouse(program, "test", HOOK=f"http://127.0.0.1:{webhook_port}/webhooks/services") as url,
         program.running("web", "--serve", "webhooks", "--port", str(webhook_port), **token_env),
         program.running("worker", "--gateway-url", simulator.url, ORDERWRIGHT_WAREHOUSE_SERVICE=url, **token_env),
     ):
@@ -115,7 +115,7 @@ def test_example_warehouse_conforms_and_requires_its_token(program: Program) -> 
 def test_gift_cards_pay_for_an_order(program: Program, simulator: Simulator, tmp_path: Path) -> None:
     receive(program, "TEA", 3)
     receive(program, "CUP", 1)
-    card_env = {"GIFT_CARDS": str(tmp_path / "live.db"), "PYTHONPATH": f"{ROOT / 'src'}:{EXAMPLES}"}
+    card_env = {"GIFT_CARDS": str(tmp_path / "test.db"), "PYTHONPATH": f"{ROOT / 'src'}:{EXAMPLES}"}
     issue(program, "CARD-1", 2000, **card_env)
     service_env = {**card_env, "ORDERWRIGHT_PAYMENT_SERVICE": "gift_cards:gateway"}
     with program.running("worker", "--gateway-url", simulator.url, **service_env):
