@@ -64,7 +64,7 @@ def run_checks(query: AttentionQuery) -> Iterator[Finding]:
         elif kind is Kind.BREAKER:
             for item in items:
                 fix = f"{item.action} Run: {item.command}"
-                yield Finding(check=f"breaker {item.key}", state=check.severity, why=item.detail, fix=fix)
+                yield Finding(check=f"breaker {item.key}", state=check.severity, why=str(item.detail), fix=fix)
         elif kind is Kind.DEAD_LETTER:
             fix = "review the dead letters with `orderwright dlq list`"
             yield Finding(check=check.check_id, state=check.severity, why=str(counts[kind]), fix=fix)

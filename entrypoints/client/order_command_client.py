@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.result import CommandResult
+from orderwright.application.commands.result import CommandResult, public_result
 from orderwright.application.commands.validation import Lines, one_of
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.payments.commands import RefundOrder
@@ -80,7 +80,7 @@ class OrderDesk:
         """
         if self._redirection and (substitute := self._redirection.substitute()):
             return substitute.execute(command, key=key, dry_run=dry_run)
-        return self._handler.execute(command, actor=self._by, key=str(key or ""), dry_run=dry_run)
+        return public_result(self._handler.execute(command, actor=self._by, key=str(key or ""), dry_run=dry_run))
 
     def cancel(
         self, order_id: str, *, lines: Lines | None = None, reason: str = "customer", note: str = "", key: str = ""

@@ -3,6 +3,7 @@
 import json
 from datetime import timedelta
 
+import msgspec
 import psycopg
 import pytest
 
@@ -12,7 +13,9 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.core.jobs import Step
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.infrastructure.postgres.projections.comparison import verify
+from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
@@ -220,3 +223,9 @@ def test_the_migration_gives_an_item_of_an_earlier_release_its_values(operator):
     operator.items()
     [row] = json.loads(operator.run("attention list --json").stdout)
     assert [value["time"] for value in row["values"]] == ["2100-01-01T20:00:00Z"]
+
+
+def test_the_alert_for_a_breaker_can_be_stored(operator):
+    operator.run("breakers open payment --reason test")
+    alerts = select_alerts(health_checks(operator.runtime).data["attention"]())
+    assert b"forced open since" in msgspec.json.encode(alerts)

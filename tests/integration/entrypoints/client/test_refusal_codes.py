@@ -10,6 +10,7 @@ import pytest
 import urllib3
 from msgspec.structs import replace
 
+from orderwright import OrderDesk
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest
 from orderwright.domain import outside
@@ -73,8 +74,6 @@ def after_delivery(operator, client):
     yield "earlier_refund", refused(c.SettleReturn("done", number=1, resolution="refund"))
     client.execute(c.SettleReturn("done", number=1, resolution="none"))
     yield "return_already_settled", refused(c.SettleReturn("done", number=1, resolution="refund"))
-    operator.run("customers erase c2 --reason asked --yes")
-    yield "personal_data_erased", refused(c.CreateReturn("erased", label=True, override_window=True), key="k")
     operator.work()
     dispute = Disputed(
         reference="dp_1", amount=Money(amount=4399, currency="EUR"), reason="fraud", at=datetime.now(UTC)
@@ -100,12 +99,18 @@ def without_a_label(operator, client):
     yield "operation_pending", refused(c.SetParcelDetails("open", weight_g=500))
 
 
+def after_erasure(operator, client):
+    refused = partial(refusal, client.execute)
+    operator.run("customers erase c2 --reason asked --yes")
+    yield "personal_data_erased", refused(c.CreateReturn("erased", label=True, override_window=True), key="k")
+
+
 def test_the_manual_lists_every_code():
     assert list(get_args(RefusalCode)) == DOCUMENTED
 
 
 def test_a_client_gets_each_documented_code(operator, client):
-    stages = (before_shipping, after_delivery, without_a_label)
+    stages = (before_shipping, after_delivery, without_a_label, after_erasure)
     errors = {code: error for stage in stages for code, error in stage(operator, client)}
     assert {code: error.code for code, error in errors.items()} == {
         code: code for code in DOCUMENTED if code != "order_conflict"
@@ -129,6 +134,14 @@ def test_a_result_has_the_values_of_its_notice_also_when_it_is_repeated(client):
         result = client.execute(c.ReceiveStock("north", "tea cup", 5, delivery="po1"), key="k")
         assert type(result.notice) is str
         assert result.values == (TextValue(text="3 x tea cup", sku="tea cup", quantity=3),)
+
+
+def test_the_order_desk_returns_the_same_values(database):
+    with OrderDesk.connect(database) as desk:
+        desk.execute(c.ExpectStock("north", "cup", 2, delivery="po1", date=datetime.now(UTC).date()))
+        result = desk.execute(c.ReceiveStock("north", "cup", 5, delivery="po1"))
+    assert type(result.notice) is str
+    assert result.values == (TextValue(text="3 x cup", sku="cup", quantity=3),)
 
 
 def test_the_cli_prints_the_code_and_the_values_only_with_json(operator):
