@@ -5,6 +5,7 @@ import re
 from datetime import UTC, datetime
 from functools import partial
 from typing import get_args
+from unittest.mock import Mock
 
 import pytest
 import urllib3
@@ -35,6 +36,8 @@ def _settings(monkeypatch):
     monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", "north;south")
     monkeypatch.setenv("ORDERWRIGHT_BROKER_URL", "memory://")
     monkeypatch.setenv("ORDERWRIGHT_RETURN_WINDOW_DAYS", "0")
+    # After an earlier test's CLI call, the worker would log its dead letter to a closed stream.
+    monkeypatch.setattr("orderwright.workers.step_worker.loop.log", Mock())
 
 
 def refusal(call, *arguments, **options):
