@@ -4,6 +4,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.public_model import PublicStruct
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address, Money, Units
 
@@ -62,7 +63,7 @@ class ParcelItem(Struct, frozen=True, kw_only=True, gc=False):
     origin_country: str = ""
 
 
-class CustomsEntry(Struct, frozen=True, kw_only=True):
+class CustomsEntry(PublicStruct, frozen=True, kw_only=True):
     """Customs data for one order line.
 
     `unit_value` is the declared value of one unit, in minor units. If `unit_value` is 0 (the default), Orderwright

@@ -7,15 +7,15 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.public_model import PublicStruct
 
 
 # Values and events set `gc=False` to save garbage collection time, because a replay holds thousands of them. This is
 # safe because they are immutable and cannot form reference cycles.
-class Money(Struct, frozen=True, kw_only=True, gc=False):
+class Money(PublicStruct, frozen=True, kw_only=True, gc=False):
     """An amount in minor units of one currency."""
 
     amount: int
@@ -34,7 +34,7 @@ class Money(Struct, frozen=True, kw_only=True, gc=False):
             raise ValueError(f"cannot combine amounts in {self.currency} and {other.currency}")
 
 
-class Address(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class Address(PublicStruct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """A shipping or billing address. `country` is an ISO 3166 alpha-2 code; `street2` is the second address line."""
 
     name: str
@@ -51,7 +51,7 @@ NO_ADDRESS = Address(name="", street="", city="", country="ZZ")
 """The address of a store pickup order that was submitted without one. ZZ is the code for an unknown country."""
 
 
-class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class OrderLine(PublicStruct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One line of an order. `amount` is the price of all its units at placement, in minor units.
 
     `amount = price of all units before tax and discounts - discount + tax + share`
@@ -82,7 +82,7 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     bundle: int = 0
 
 
-class Units(Struct, frozen=True, kw_only=True, gc=False):
+class Units(PublicStruct, frozen=True, kw_only=True, gc=False):
     """A quantity of one order line."""
 
     line: int

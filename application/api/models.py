@@ -13,6 +13,7 @@ from orderwright.application.queries.customer import Customer
 from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.domain.order.events import Outcome
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import Units
 
 # Give every new field a default, so that a client can read the responses of an older server.
@@ -26,7 +27,7 @@ ParcelStatus: TypeAlias = Literal[
 
 
 @dataclass(frozen=True, kw_only=True)
-class Page(Generic[T]):
+class Page(PublicModel, Generic[T]):
     """One page of a list."""
 
     items: tuple[T, ...]
@@ -35,7 +36,7 @@ class Page(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ComponentLine:
+class ComponentLine(PublicModel):
     """One product of an ordered bundle. `quantity` and `amount` cover all bundles of the order line."""
 
     number: int
@@ -49,7 +50,7 @@ class ComponentLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OrderLine:
+class OrderLine(PublicModel):
     """An order line, with the number of its units that are shipped, cancelled or backordered."""
 
     number: int
@@ -75,7 +76,7 @@ class OrderLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Parcel:
+class Parcel(PublicModel):
     """The units of an order that one warehouse ships together."""
 
     order_id: str
@@ -94,7 +95,7 @@ class Parcel:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Hold:
+class Hold(PublicModel):
     """An active hold of an order."""
 
     name: str
@@ -110,7 +111,7 @@ class Hold:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OrderEdit:
+class OrderEdit(PublicModel):
     """An edit of an order, and its outcome."""
 
     number: int
@@ -123,7 +124,7 @@ class OrderEdit:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OrderBalance:
+class OrderBalance(PublicModel):
     """An order's money by all means of payment, in minor units of its currency."""
 
     paid: int
@@ -139,7 +140,7 @@ class OrderBalance:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class Order(PublicModel):
     """The current state of an order. Amounts are in minor units of `currency`."""
 
     order_id: str
@@ -189,10 +190,16 @@ class Order:
     """The signed link to the customer's page. None unless `customer` is set and the page is configured."""
     balance: OrderBalance | None = None
     """None only in the response of an older server."""
+    ordered_at: datetime | None = None
+    """When the customer ordered, if the shop submitted that. `placed_at` is when Orderwright accepted the order."""
+    channel: str | None = None
+    """The sales channel, as submitted."""
+    not_before: datetime | None = None
+    """The release time of a preorder, as submitted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StockLevel:
+class StockLevel(PublicModel):
     """The stock of one SKU at one warehouse."""
 
     warehouse: str
@@ -210,7 +217,7 @@ class StockLevel:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class IncomingStock:
+class IncomingStock(PublicModel):
     """One SKU of an incoming delivery."""
 
     warehouse: str
@@ -227,7 +234,7 @@ class IncomingStock:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stock:
+class Stock(PublicModel):
     """The stock of one SKU."""
 
     sku: str
@@ -241,7 +248,7 @@ class Stock:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DeadLetter:
+class DeadLetter(PublicModel):
     """A job or message that failed permanently. A job has an `order_id` and a `step`; a message has a `queue`."""
 
     id: int
@@ -258,7 +265,7 @@ class DeadLetter:
 
 
 @dataclass(frozen=True, slots=True)
-class Document:
+class Document(PublicModel):
     """A file, such as a PDF. The HTTP API sends `content` as the response body."""
 
     content: bytes = field(repr=False)

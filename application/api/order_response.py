@@ -109,6 +109,9 @@ def build_order(
             for name, hold in view.order.holds.items()
         ),
         tags=placed.tags,
+        ordered_at=placed.ordered_at,
+        channel=placed.channel or None,
+        not_before=placed.not_before,
         expected_on=promise.expected_on,
         return_deadline=min(returnable.deadlines.values(), default=None),
         balance=public_balance(money),

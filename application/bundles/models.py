@@ -2,9 +2,11 @@
 
 from dataclasses import dataclass
 
+from orderwright.domain.public_model import PublicModel
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BundleComponent:
+class BundleComponent(PublicModel):
     """One product in a bundle, with its number of units in one bundle."""
 
     sku: str
@@ -17,7 +19,7 @@ class BundleComponent:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Bundle:
+class Bundle(PublicModel):
     """A product that is sold under one SKU and shipped as its components."""
 
     sku: str
@@ -25,7 +27,7 @@ class Bundle:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BundleChange:
+class BundleChange(PublicModel):
     """The result of setting or removing a bundle."""
 
     sku: str

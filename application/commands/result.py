@@ -3,8 +3,10 @@
 from dataclasses import MISSING, dataclass, field, fields, replace
 from datetime import date
 from enum import StrEnum
+from typing import Any
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.public_model import PublicModel, SchemaHandler, object_schema
 from orderwright.domain.text import Part, Text, TextValue, Wording, join, plural, values_of
 from orderwright.domain.values import Money, Units
 
@@ -45,8 +47,14 @@ class TooLate(CommandRefused):
 
     code = "too_late"
 
+    @classmethod
+    def __get_pydantic_core_schema__(cls, _source: object, handler: SchemaHandler) -> dict[str, Any]:
+        """Let pydantic handle `CommandResult.refusal` as an object of the error's attributes."""
+        schema = handler.generate_schema(dict[str, Any])
+        return object_schema(cls, schema, lambda values: cls(str(values.get("reason", ""))), vars)
 
-class _Summary:
+
+class _Summary(PublicModel):
     """A value that formats as a summary. A format specification (`times`) replaces the `x` in `2 x CUP`."""
 
     __slots__ = ()
@@ -104,7 +112,7 @@ class IncomingChange(_Summary):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AddedLine:
+class AddedLine(PublicModel):
     """A line that an edit appends. `amount` is the price of all its units after tax and discounts, in minor units."""
 
     number: int
@@ -227,7 +235,7 @@ class Effect(_Summary):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandResult:
+class CommandResult(PublicModel):
     """The result of a command.
 
     `effect` is set if the status is `applied`. `Client` also sets it for `duplicate`. Otherwise it is empty.

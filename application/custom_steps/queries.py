@@ -19,6 +19,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import Task
+from orderwright.domain.public_model import PublicModel
 
 PAGE_SIZE = 200
 
@@ -27,7 +28,7 @@ OrdersWithSteps = Callable[[str, int], Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OrderStep:
+class OrderStep(PublicModel):
     """The state of one custom step, for the whole order or for one parcel."""
 
     order_id: str

@@ -10,11 +10,12 @@ from orderwright.application.queries.customer import Customer, customer_of
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import StepSubject
 from orderwright.domain.personal import Person
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import by_line
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepLine:
+class StepLine(PublicModel):
     """The units of one order line that a custom step covers. Amounts are in minor units, for all of these units.
 
     Attributes:
@@ -43,7 +44,7 @@ class StepLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepOrder:
+class StepOrder(PublicModel):
     """An order as the functions of a `CustomStep` receive it. Amounts are in minor units of `currency`.
 
     Attributes:

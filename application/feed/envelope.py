@@ -4,9 +4,9 @@ Order IDs and SKUs are stored in an escaped form, so the conversion restores the
 neither personal data nor payment tokens from the converted events.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime
-from typing import Any, Generic, TypeVar, get_args
+from typing import Any, Generic, NoReturn, TypeVar, get_args
 
 from msgspec import Struct, to_builtins
 from msgspec.structs import fields, replace
@@ -16,6 +16,7 @@ from orderwright.domain import streams
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.public_model import SchemaHandler, object_schema
 
 REDACTED = "[redacted]"
 
@@ -53,6 +54,17 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON object that `orderwright events` prints."""
         return {"position": self.position, "type": self.type, **to_builtins(self)}
+
+    def __iter__(self) -> Iterator[tuple[str, Any]]:
+        """Yield the items of `to_dict`. FastAPI calls `dict()` on an object of an unknown type."""
+        return iter(self.to_dict().items())
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, _source: object, handler: SchemaHandler) -> dict[str, Any]:
+        def refuse(_values: object) -> NoReturn:
+            raise ValueError("an Envelope can be a response, but not an input")
+
+        return object_schema(cls, handler.generate_schema(dict[str, Any]), refuse, cls.to_dict)
 
 
 def public_envelope(position: int, stream: str, event: E, recorded_at: datetime) -> Envelope[E]:

@@ -3,24 +3,25 @@
 from dataclasses import dataclass
 
 from orderwright.application.submission import FieldError
+from orderwright.domain.public_model import PublicModel
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Accepted:
+class Accepted(PublicModel):
     """The order is new and stored."""
 
     order_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AlreadyKnown:
+class AlreadyKnown(PublicModel):
     """An identical order was already accepted. Nothing changed."""
 
     order_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Refused:
+class Refused(PublicModel):
     """The order was rejected and nothing was stored.
 
     Attributes:

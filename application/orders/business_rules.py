@@ -20,6 +20,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
 from orderwright.domain.order.holds import NAME_FORMAT, RuleHold, is_valid_name
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import OrderLine
 
 MAX_REASON_LENGTH = 200
@@ -28,7 +29,7 @@ _PARAMETERS = {"hold_rule": ("order",), "warehouse_rule": ("order", "warehouses"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RuleOrder:
+class RuleOrder(PublicModel):
     """An order as a business rule receives it. It contains no personal data.
 
     Attributes:

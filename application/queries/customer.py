@@ -4,11 +4,12 @@ from dataclasses import dataclass
 
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import Address
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
-class Customer:
+class Customer(PublicModel):
     """The personal data of an order. Its `repr` shows no fields, which keeps them out of logs."""
 
     customer_id: str | None

@@ -13,6 +13,7 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.returns import ReplacementLinked, Resolution, ReturnStatus
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, by_line
@@ -21,7 +22,7 @@ PAGE = 100
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ReturnLine:
+class ReturnLine(PublicModel):
     """The units of one order line in a return, and what happened to those that arrived.
 
     A bundle has arrived once all of its components have. It counts as written off if any of them was.
@@ -35,7 +36,7 @@ class ReturnLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ReturnEntry:
+class ReturnEntry(PublicModel):
     """A customer return, or a claim for a parcel that was lost, damaged or returned to the sender."""
 
     order_id: str

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
+from orderwright.domain.public_model import PublicModel
 
 MAX_BATCH = 200
 FILE_SUFFIXES = {"application/pdf": ".pdf", "application/zpl": ".zpl", "text/html": ".html"}
@@ -37,7 +38,7 @@ class Selection:
 
 
 @dataclass(frozen=True, slots=True)
-class SkippedParcel:
+class SkippedParcel(PublicModel):
     """A parcel that is not in the file. `number` is None if the order does not exist or has no parcels."""
 
     order_id: str
@@ -46,7 +47,7 @@ class SkippedParcel:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PrintBatch:
+class PrintBatch(PublicModel):
     """One printable file. `content` is empty if nothing could be printed.
 
     `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` is true if the pick list has more

@@ -17,10 +17,11 @@ from typing import (
     Protocol,
     Required,
     TypeAlias,
-    TypedDict,
     cast,
 )
 from uuid import UUID
+
+from typing_extensions import TypedDict  # pydantic rejects `typing.TypedDict` before Python 3.12
 
 from orderwright.application.submission.encoding import encode_order
 
@@ -70,7 +71,15 @@ if TYPE_CHECKING:
     _OrderVariable: TypeAlias = _OrderDict | _OtherMapping | _OwnTypedDict | _Recursive
     _PartVariable: TypeAlias = _PartDict | _OtherMapping | _OwnTypedDict
 else:
-    _OrderVariable = _PartVariable = Mapping[str, Any]
+
+    class _Omitted:
+        """Disappears from a union, so that pydantic validates and documents only the `TypedDict`."""
+
+        def __ror__(self, other: object) -> object:
+            return other
+
+    _OrderVariable = Mapping[str, Any]
+    _PartVariable = _Omitted()
 
 
 class LineInput(TypedDict, total=False):
@@ -151,6 +160,9 @@ class OrderInput(TypedDict, total=False):
     tags: Sequence[str] | None
     fields: Mapping[str, str | None] | None
 
+
+# By default, pydantic would silently drop a misspelled field, such as a preorder's date. The parts inherit this setting.
+OrderInput.__pydantic_config__ = {"extra": "forbid"}  # type: ignore[attr-defined]
 
 Document: TypeAlias = OrderInput | _OrderVariable | bytes | str
 """An order as a mapping, or as JSON text or bytes."""

@@ -5,13 +5,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.public_model import PublicModel
 
 ROOT = "order"
 DISPLAYABLE_NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # at most four digits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FieldError:
+class FieldError(PublicModel):
     """One validation error.
 
     Attributes:

@@ -5,7 +5,6 @@ from collections.abc import Container, Mapping, Sequence
 from datetime import datetime
 from typing import TypeVar
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered, component_units
@@ -13,13 +12,14 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.cancellation import open_units, select_units
 from orderwright.domain.order.events import EditRequested, OrderEdited, OrderPlaced, SettledElsewhere
 from orderwright.domain.order.state import Order
+from orderwright.domain.public_model import PublicStruct
 from orderwright.domain.text import Text, are, plural
 from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
 
 E = TypeVar("E", OrderPlaced, EditRequested)
 
 
-class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Swap(PublicStruct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Replace units of a line by another SKU.
 
     Attributes:
@@ -39,7 +39,7 @@ class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     tax: int = 0
 
 
-class NewLine(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class NewLine(PublicStruct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A line to add to an order.
 
     Attributes:

@@ -1,0 +1,58 @@
+"""Base classes of the values that the Python API returns, so that an application can serialize them.
+
+pydantic and FastAPI support dataclasses, but not msgspec structs. `PublicStruct` implements their protocols without
+importing either library: a pydantic core schema is a plain dictionary.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import Any, Protocol
+
+import msgspec
+
+
+class SchemaHandler(Protocol):
+    """The part of pydantic's `GetCoreSchemaHandler` that the models use."""
+
+    def generate_schema(self, source_type: object, /) -> object: ...
+
+
+class PublicModel:
+    __slots__ = ()
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields as JSON values. Times become ISO 8601 text, and bytes become Base64 text."""
+        return msgspec.json.decode(msgspec.json.encode(self, enc_hook=vars), type=dict[str, Any])
+
+
+class PublicStruct(msgspec.Struct, PublicModel, frozen=True, gc=False):
+    def __iter__(self) -> Iterator[tuple[str, Any]]:
+        """Yield names and values, like a pydantic model. FastAPI calls `dict()` on an object of an unknown type."""
+        return iter(msgspec.structs.asdict(self).items())
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, _source: object, handler: SchemaHandler) -> dict[str, Any]:
+        fields = {
+            field.name: {
+                "type": "typed-dict-field",
+                "schema": handler.generate_schema(field.type),
+                "required": field.required,
+            }
+            for field in msgspec.structs.fields(cls)
+        }
+        return object_schema(cls, {"type": "typed-dict", "fields": fields}, lambda values: cls(**values), dict)
+
+
+def object_schema(
+    kind: type, schema: object, from_dict: Callable[[Any], object], to_dict: Callable[[Any], object]
+) -> dict[str, Any]:
+    """Return the pydantic core schema of a class whose JSON form is a dictionary with the given schema."""
+
+    def validate(value: object, validate_dict: Callable[[object], object]) -> object:
+        return value if isinstance(value, kind) else from_dict(validate_dict(value))
+
+    return {
+        "type": "function-wrap",
+        "function": {"type": "no-info", "function": validate},
+        "schema": schema,
+        "serialization": {"type": "function-plain", "function": to_dict, "return_schema": schema},
+    }
