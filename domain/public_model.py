@@ -4,7 +4,8 @@ pydantic and FastAPI support dataclasses, but not msgspec structs. `PublicStruct
 importing either library: a pydantic core schema is a plain dictionary.
 """
 
-from collections.abc import Callable, Iterator
+import dataclasses
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Protocol
 
 import msgspec
@@ -21,7 +22,7 @@ class PublicModel:
 
     def to_dict(self) -> dict[str, Any]:
         """Return the fields as JSON values. Times become ISO 8601 text, and bytes become Base64 text."""
-        return msgspec.json.decode(msgspec.json.encode(self, enc_hook=vars), type=dict[str, Any])
+        return msgspec.json.decode(msgspec.json.encode(_with_all_fields(self)), type=dict[str, Any])
 
 
 class PublicStruct(msgspec.Struct, PublicModel, frozen=True, gc=False):
@@ -39,7 +40,9 @@ class PublicStruct(msgspec.Struct, PublicModel, frozen=True, gc=False):
             }
             for field in msgspec.structs.fields(cls)
         }
-        return object_schema(cls, {"type": "typed-dict", "fields": fields}, lambda values: cls(**values), dict)
+        extra = "forbid" if cls.__struct_config__.forbid_unknown_fields else "ignore"
+        schema = {"type": "typed-dict", "fields": fields, "extra_behavior": extra}
+        return object_schema(cls, schema, lambda values: cls(**values), dict)
 
 
 def object_schema(
@@ -56,3 +59,16 @@ def object_schema(
         "schema": schema,
         "serialization": {"type": "function-plain", "function": to_dict, "return_schema": schema},
     }
+
+
+def _with_all_fields(value: object) -> object:
+    """Turn models into dictionaries. msgspec would omit the fields of an address that have their default value."""
+    if dataclasses.is_dataclass(value):
+        return {field.name: _with_all_fields(getattr(value, field.name)) for field in dataclasses.fields(value)}
+    if isinstance(value, PublicStruct):
+        return {name: _with_all_fields(item) for name, item in value}
+    if isinstance(value, tuple):
+        return [_with_all_fields(item) for item in value]
+    if isinstance(value, Exception) and isinstance(value, Iterable):
+        return dict(value)
+    return str(value) if isinstance(value, str) else value  # msgspec rejects subclasses of `str`

@@ -1,5 +1,6 @@
 """The result of a command: its status and its effect on money and goods."""
 
+from collections.abc import Iterator
 from dataclasses import MISSING, dataclass, field, fields, replace
 from datetime import date
 from enum import StrEnum
@@ -47,11 +48,14 @@ class TooLate(CommandRefused):
 
     code = "too_late"
 
+    def __iter__(self) -> Iterator[tuple[str, str | None]]:
+        """Yield the JSON fields of `CommandResult.refusal`, as a `PublicStruct` does."""
+        return iter({"code": self.code, "reason": self.reason}.items())
+
     @classmethod
     def __get_pydantic_core_schema__(cls, _source: object, handler: SchemaHandler) -> dict[str, Any]:
-        """Let pydantic handle `CommandResult.refusal` as an object of the error's attributes."""
-        schema = handler.generate_schema(dict[str, Any])
-        return object_schema(cls, schema, lambda values: cls(str(values.get("reason", ""))), vars)
+        schema = handler.generate_schema(dict[str, str])
+        return object_schema(cls, schema, lambda values: cls(str(values.get("reason", ""))), dict)
 
 
 class _Summary(PublicModel):

@@ -1,10 +1,10 @@
 """The public types with which a shop defines a custom step, and the loading of the setting `custom_steps`."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import timedelta
-from inspect import iscoroutinefunction, signature
+from inspect import signature
 from math import ceil
 from typing import Any, Literal, Self, get_args
 
@@ -49,6 +49,8 @@ class StepResult:
 class CustomStep:
     """A call, a wait or both, which must finish before an order passes a point. List it in the setting `custom_steps`.
 
+    Each function can be `async def`.
+
     Args:
         name: Identifies the step in stored orders. An incompatible change needs a new name.
         before: The point: `authorize`, `allocate`, `dispatch` (for each parcel, before its label) or `close`.
@@ -72,7 +74,9 @@ class CustomStep:
     name: str
     _: KW_ONLY
     before: Point
-    run: Callable[[StepOrder, str], StepResult] | str | None = field(default=None, repr=False)
+    run: Callable[[StepOrder, str], StepResult | Coroutine[Any, Any, StepResult]] | str | None = field(
+        default=None, repr=False
+    )
     undo: Callable[[StepOrder, str], object] | str | None = field(default=None, repr=False)
     when: Callable[[StepOrder], object] | None = None
     timeout: timedelta | None = None
@@ -144,9 +148,9 @@ def _find_problem(step: CustomStep) -> str:
         (step.timeout is not None or step.on_timeout == "hold", "`on_timeout` needs `timeout`"),
         ((step.before, step.on_timeout) != ("close", "cancel"), "nothing is left to cancel before `close`"),
         (step.concurrency is None or is_valid_limit, "`concurrency` must be a whole number of at least 1"),
-        (_is_url(step.run) or _accepts(step.run, 2), "`run` must be a URL or a regular function (order, key)"),
-        (_is_url(step.undo) or _accepts(step.undo, 2), "`undo` must be a URL or a regular function (order, key)"),
-        (_accepts(step.when, 1), "`when` must be a regular function (order)"),
+        (_is_url(step.run) or _accepts(step.run, 2), "`run` must be a URL or a function (order, key)"),
+        (_is_url(step.undo) or _accepts(step.undo, 2), "`undo` must be a URL or a function (order, key)"),
+        (_accepts(step.when, 1), "`when` must be a function (order)"),
     ]
     return next((problem for is_valid, problem in checks if not is_valid), "")
 
@@ -156,11 +160,11 @@ def _is_url(value: object) -> bool:
 
 
 def _accepts(function: Any, count: int) -> bool:  # noqa: ANN401 - unchecked input
-    """Return whether `function` is None, or is not async and takes this many arguments."""
+    """Return whether `function` is None, or takes this many arguments."""
     if function is None:
         return True
     try:
         signature(function).bind(*range(count))
     except (TypeError, ValueError):
         return False
-    return not iscoroutinefunction(function)
+    return True

@@ -4,7 +4,6 @@ Each subscription saves its position in the event log after the handler succeeds
 restart. A lease (a lock that expires) allows only one process at a time to consume a subscription.
 """
 
-import inspect
 import re
 import time
 from collections.abc import Callable
@@ -19,6 +18,8 @@ from orderwright.application.feed.reader import POLL_INTERVAL_S, read_pages
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.event_feed import CheckpointMoved, EventFeed, EventFilter
 from orderwright.application.ports.leases import LeaseLost, LeaseTaken
+from orderwright.application.user_calls.calls import run_user_code
+from orderwright.application.user_calls.failures import format_frames, is_interrupt
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
 Handler = Callable[[Envelope[Any]], object]
@@ -151,19 +152,19 @@ class Consumer:
         while not self._stopping:
             checkpoint.lease.check()
             try:
-                result = handler(envelope)
-            except Exception as error:
+                run_user_code(lambda: handler(envelope))
+            except BaseException as error:
+                if isinstance(error, SystemExit | KeyboardInterrupt) or is_interrupt(error):
+                    raise  # the process belongs to the shop, whose signal handler may end it in this way
                 checkpoint.position = envelope.position - 1  # passes filtered events, so this one is the next
-                # The message is not stored, because it can contain secrets or personal data.
+                # The message is neither stored nor logged, because it can contain secrets or personal data.
                 checkpoint.save(error=f"{type(error).__name__} on {envelope.type} at position {envelope.position}")
                 if not retry:
                     raise
-                self._log.exception("subscription handler failed; retrying", position=envelope.position)
+                frames = format_frames(error)
+                self._log.error("subscription handler failed; retrying", position=envelope.position, exception=frames)
                 self._wait(backoff.next_delay(), checkpoint.check_unmoved)
                 continue
-            if inspect.iscoroutine(result):
-                result.close()
-                raise TypeError("the handler must be synchronous; call asyncio.run() in it to run async code")
             self._handled += 1
             checkpoint.advance(envelope.position)
             return True

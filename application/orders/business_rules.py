@@ -4,19 +4,20 @@ If such a function fails or returns an invalid result, the job goes to the dead-
 operator. If the worker ignored the failure, the shop could ship an order that the function was meant to stop.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from inspect import iscoroutinefunction, signature
-from pathlib import PurePath
 from reprlib import repr as short_repr
-from traceback import extract_tb
 
 from msgspec.structs import replace
 
+from orderwright.application.user_calls.calls import call_user_code
+from orderwright.application.user_calls.failures import type_and_location
 from orderwright.application.user_code import import_object
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import Order
 from orderwright.domain.order.holds import NAME_FORMAT, RuleHold, is_valid_name
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -117,12 +118,10 @@ def _is_reason(text: object) -> bool:
 def _call(setting: str, path: str, order: Order, *arguments: object) -> object:
     rule_order = _rule_order(order)
     try:
-        function: Callable[..., object] = import_object(path)
-        return function(rule_order, *arguments)
-    except (Exception, SystemExit) as error:
-        frame = extract_tb(error.__traceback__)[-1]
-        location = f"{PurePath(frame.filename).name}:{frame.lineno}"
-        raise Poison(f"{setting} {path} raised {type(error).__name__} at {location}: {error}") from error
+        call = partial(import_object(path), rule_order, *arguments)
+        return call_user_code(call, name=f"{setting} {path}", order_id=encode_id(rule_order.order_id))
+    except Exception as error:
+        raise Poison(f"{setting} {path} raised {type_and_location(error)}: {error}") from error
 
 
 def _rule_order(order: Order) -> RuleOrder:

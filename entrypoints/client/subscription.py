@@ -72,8 +72,9 @@ class Subscription:
         """Handle events until `stop` is called. Waits while another consumer is active or the database is unreachable.
 
         Args:
-            handler: A function that takes an `Envelope`. If it raises, the error is logged to the `orderwright` logger
-                and the event is retried, at intervals that grow to one minute.
+            handler: A regular or async function that takes an `Envelope`. If it raises, the exception's type and stack
+                frames go to the `orderwright` logger, and the event is retried at intervals that grow to one minute.
+                `SystemExit` and `KeyboardInterrupt` propagate.
 
         Raises:
             CommandRefused: The subscription was deleted.
@@ -85,7 +86,7 @@ class Subscription:
         """Handle the events stored so far, then return. For scheduled jobs and tests.
 
         Args:
-            handler: A function that takes an `Envelope`. Its exceptions propagate; the next call repeats that event.
+            handler: A function as for `run`. Its exceptions propagate; the next call repeats that event.
 
         Returns:
             The number of events handled.

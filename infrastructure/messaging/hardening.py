@@ -27,7 +27,8 @@ class RawMessage(Message):
     """A message whose body stays as it arrived. List it after the transport's message class among the bases."""
 
     def __init__(self, *, headers: dict[str, Any] | None = None, **arguments: Any) -> None:  # noqa: ANN401
-        super().__init__(**arguments)  # kombu would decompress the body if it saw the header `compression`
+        # kombu would decompress the body if it saw the header `compression`.
+        super().__init__(**arguments)  # type: ignore[no-untyped-call]
         self.headers = headers or {}
 
     def decode(self) -> NoReturn:

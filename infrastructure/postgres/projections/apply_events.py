@@ -12,12 +12,17 @@ from dataclasses import dataclass
 from traceback import format_tb
 
 import psycopg
+import structlog
 
 from orderwright.application.projections.envelope import EventEnvelope, Undecodable
 from orderwright.application.projections.projection import Projection
+from orderwright.application.user_calls.calls import run_user_code
+from orderwright.application.user_calls.failures import format_frames, is_interrupt, message_of
 from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
+
+log = structlog.get_logger()
 
 _TRANSIENT_ERRORS = (psycopg.OperationalError, psycopg.InterfaceError, MemoryError)
 _MAX_REASON_LENGTH = 500
@@ -48,11 +53,14 @@ def _apply(connection: Connection, model: Projection, events: Sequence[EventEnve
         return None
     try:
         with connection.transaction():
-            model.apply(PostgresRowStore(connection), events)
-    except (Exception, SystemExit) as error:
+            run_user_code(lambda: model.apply(PostgresRowStore(connection), events))
+    except BaseException as error:
+        if is_interrupt(error):
+            raise
         if isinstance(error, _TRANSIENT_ERRORS) and not isinstance(error, psycopg.errors.ProgramLimitExceeded):
             raise
         if len(events) == 1:
+            log.error("a projection raised an exception", projection=model.name, exception=format_frames(error))  # noqa: TRY400 - would log the message
             return _stop(events[0], error)
         middle = len(events) // 2
         return _apply(connection, model, events[:middle]) or _apply(connection, model, events[middle:])
@@ -61,7 +69,7 @@ def _apply(connection: Connection, model: Projection, events: Sequence[EventEnve
 
 def _stop(envelope: EventEnvelope, error: BaseException) -> Stop:
     """Describe a failure. Database error details are omitted because they contain whole rows."""
-    message = str(error) if isinstance(error, OrderwrightError) else f"{type(error).__name__}: {error}"
+    message = str(error) if isinstance(error, OrderwrightError) else f"{type(error).__name__}: {message_of(error)}"
     if isinstance(error, psycopg.Error):
         message = f"{type(error).__name__}: {error.diag.message_primary or 'refused'}"
     message = message[:_MAX_REASON_LENGTH].replace("\0", "").encode(errors="replace").decode()  # storable as text

@@ -31,7 +31,7 @@ async def asynchronous(order, key): ...
         ({"timeout": 60}, "positive timedelta"),
         ({"on_timeout": "skip"}, "hold, cancel or continue"),
         ({"on_timeout": "cancel"}, "nothing is left to cancel"),
-        ({"run": asynchronous}, "regular function"),
+        ({"when": asynchronous}, "`when` must be a function"),
         ({"run": "erp.example/orders"}, "must be a URL"),
         ({"undo": lambda _order: None}, r"\(order, key\)"),
         ({"when": True}, "`when`"),

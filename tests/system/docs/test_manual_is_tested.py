@@ -34,7 +34,12 @@ TESTED = {
     "docs/how-to/import-shop-exports.md": (1, "system/docs/test_shop_examples.py"),
     "docs/how-to/manage-orders.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
-    "docs/how-to/python-client.md": (6, "system/docs/test_python_client.py", "system/docs/test_application_testing.py"),
+    "docs/how-to/python-client.md": (
+        7,
+        "system/docs/test_python_client.py",
+        "system/applications/test_fastapi.py",
+        "system/docs/test_application_testing.py",
+    ),
     "docs/how-to/returns.md": (3, "system/docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
     "docs/how-to/stock.md": (4, "system/docs/test_back_office.py"),

@@ -1,5 +1,6 @@
 """Test event feed subscriptions on PostgreSQL: checkpoints, handler errors and takeover by another consumer."""
 
+import asyncio
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -153,12 +154,35 @@ def test_stopping_within_a_page_leaves_the_rest_unread(subscription):
     assert unread() == "BC"
 
 
-def test_an_async_handler_is_rejected_without_losing_events(subscription):
-    async def handle(_):
-        pass
+def test_an_async_handler_finishes_each_event_on_the_same_loop(subscription):
+    loops = {}
 
-    with pytest.raises(TypeError, match="synchronous"):
-        subscription.run(handle)
+    async def handle(envelope):
+        await asyncio.sleep(0)
+        loops[envelope.position] = asyncio.get_running_loop()
+
+    assert subscription.catch_up(handle) == len(loops) == 3
+    assert len(set(loops.values())) == 1
+    assert unread() == ""
+
+
+def test_a_cancelled_handler_is_retried_and_logs_its_frames_without_the_message(subscription, caplog):
+    errors = [asyncio.CancelledError("customer@example.com")]
+
+    async def notify_crm(_):
+        if errors:
+            raise errors.pop()
+        subscription.stop()
+
+    subscription.run(notify_crm)
+    assert unread() == "BC"
+    assert "in notify_crm\nCancelledError" in caplog.text
+    assert "customer@example.com" not in caplog.text
+
+
+def test_a_handler_can_end_its_program_without_losing_events(subscription):
+    with pytest.raises(SystemExit):
+        subscription.run(lambda _: sys.exit())
     assert unread() == "ABC"
 
 

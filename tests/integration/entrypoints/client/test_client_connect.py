@@ -64,3 +64,12 @@ def test_an_untrusted_certificate_is_not_reported_as_an_outage(certificates):
         pytest.raises(Misconfigured, match="SSL_CERT_FILE"),
     ):
         client.get_order("1")
+
+
+def test_a_lazy_client_reports_a_problem_on_each_call_until_it_is_solved(tmp_path, monkeypatch, database):
+    monkeypatch.chdir(tmp_path)
+    with Client.connect(lazy=True) as client:
+        with pytest.raises(Misconfigured, match="there is no database"):
+            client.list_orders()
+        monkeypatch.setenv("DATABASE_URL", database)
+        assert client.list_orders().items == ()

@@ -1,0 +1,8 @@
+"""Call the shop's own code: custom steps, business rules, subscription handlers, projections and adapters.
+
+The engine is synchronous, so the caller's thread always waits for the result. Start with `calls.py`, which uses:
+
+- `event_loop.py` to run an `async def` function;
+- `django_support.py` to treat each call as Django treats a request;
+- `failures.py` to describe an exception without personal data.
+"""

@@ -1,0 +1,55 @@
+"""Let the shop's code use Django's ORM outside Django's own processes. Without Django, nothing here has an effect."""
+
+import os
+import sys
+from contextlib import suppress
+from functools import cache
+from threading import RLock
+
+import structlog
+
+log = structlog.get_logger()
+
+_setup_lock = RLock()  # the roles of `orderwright run` import the shop's modules on several threads
+
+
+@cache
+def set_up_django() -> None:
+    """Load the apps of `DJANGO_SETTINGS_MODULE`, unless the process belongs to an application that manages Django.
+
+    `django.setup()` would also apply the project's `LOGGING`, which can disable the worker's own log.
+    """
+    if not os.environ.get("DJANGO_SETTINGS_MODULE"):
+        return
+    with _setup_lock:
+        if "django.conf" in sys.modules:
+            return
+        try:
+            from django.apps import apps
+            from django.conf import settings
+
+            apps.populate(settings.INSTALLED_APPS)
+        except Exception as error:  # noqa: BLE001 - the shop's module may not need Django, or may set it up itself
+            log.warning("cannot set up Django from DJANGO_SETTINGS_MODULE", reason=f"{type(error).__name__}: {error}")
+
+
+def uses_django() -> bool:
+    """Return whether Django is set up in this process."""
+    apps = getattr(sys.modules.get("django.apps"), "apps", None)
+    return apps is not None and bool(apps.ready)
+
+
+def close_old_connections() -> None:
+    """Close this thread's broken and expired connections, as Django does before and after each request.
+
+    A connection with an open transaction stays open, because the transaction belongs to the caller, such as a test.
+    """
+    if not uses_django():
+        return
+    from django.db import connections
+
+    with suppress(Exception):  # a cleanup must not replace the call's result; the next query reports the problem
+        for connection in connections.all(initialized_only=True):
+            has_manual_transaction = not connection.autocommit and not connection.errors_occurred
+            if not connection.in_atomic_block and not has_manual_transaction:
+                connection.close_if_unusable_or_obsolete()

@@ -1,0 +1,161 @@
+"""A Django project whose steps and handlers use the ORM, an async connection pool and Celery."""
+
+import pickle
+import socket
+
+import psycopg
+import pytest
+from kombu import Connection
+from psycopg.conninfo import conninfo_to_dict
+
+from orderwright import Client
+from tests.kit.orders import order_document
+from tests.kit.waiting import await_that
+
+SETTINGS = """
+INSTALLED_APPS = ["store"]
+DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
+LOGGING = {"version": 1, "root": {"handlers": []}}
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "NAME": SERVER["dbname"],
+        "OPTIONS": SERVER | {"application_name": "django"},
+        "CONN_MAX_AGE": None,
+    }
+}
+"""
+MODELS = """
+from django.db import models
+from orderwright import Client
+
+client = Client.connect(lazy=True)
+
+class Call(models.Model):
+    name = models.TextField()
+"""
+STEPS = """
+import asyncio
+from celery import Celery
+from django.conf import settings
+from psycopg_pool import AsyncConnectionPool
+from orderwright import CustomStep, StepResult
+from store.models import Call
+
+pool = AsyncConnectionPool(kwargs=settings.SERVER, min_size=1, open=False)
+celery = Celery(broker="filesystem://", broker_transport_options=settings.BROKER)
+
+def record(order, key):
+    Call.objects.get_or_create(name=f"regular {order.order_id}")
+    celery.send_task("engrave", [order.lines], serializer="pickle", compression="gzip")
+    return StepResult.done()
+
+async def record_async(order, key):
+    if order.order_id == "failing":
+        raise asyncio.CancelledError(order.customer.email)
+    await pool.open()
+    async with pool.connection() as connection:
+        await connection.execute("SELECT 1")
+    await Call.objects.aget_or_create(name=f"async {order.order_id}")
+    return StepResult.done()
+
+async def applies(order):
+    return order.order_id != "exempt"
+
+regular = CustomStep("regular", before="authorize", run=record, concurrency=1)
+other = CustomStep("async", before="authorize", run=record_async, when=applies, concurrency=1, personal_data=True)
+"""
+DISCONNECT = (
+    "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity "
+    "WHERE application_name = 'django' AND datname = current_database()"
+)
+SUBSCRIBER = f"""
+import django, psycopg
+django.setup()
+from django.conf import settings
+from django.db import transaction
+from orderwright import Subscription
+from store.models import Call
+
+for name in ("create", "acreate"):
+    def record(envelope):
+        return getattr(Call.objects, name)(name=name)
+
+    Call.objects.count()
+    with psycopg.connect(**settings.SERVER) as connection:
+        assert connection.execute({DISCONNECT!r}).fetchall()
+    with Subscription.connect(name, types=["OrderPlaced"], start="beginning") as subscription:
+        try:
+            subscription.catch_up(record)
+        except django.db.OperationalError:
+            subscription.catch_up(record)
+    with Subscription.connect(name + "-atomic", start="beginning") as subscription, transaction.atomic():
+        subscription.catch_up(record)
+        assert Call.objects.filter(name=name).count() > 1
+        transaction.set_rollback(True)
+"""
+
+
+@pytest.fixture
+def broker(tmp_path):
+    (tmp_path / "tasks").mkdir()
+    folders = {"data_folder_in": "tasks", "data_folder_out": "tasks", "control_folder": "control"}
+    return {option: str(tmp_path / name) for option, name in folders.items()}
+
+
+@pytest.fixture
+def shop(tmp_path, empty_database, broker, monkeypatch):
+    """Write the project, and return a connection to its database."""
+    (tmp_path / "store").mkdir()
+    settings = f"SERVER = {conninfo_to_dict(empty_database)}\nBROKER = {broker}\n{SETTINGS}"
+    for name, text in {"__init__": "", "settings": settings, "models": MODELS, "steps": STEPS}.items():
+        (tmp_path / "store" / f"{name}.py").write_text(text)
+    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "store.settings")
+    with psycopg.connect(empty_database, autocommit=True) as connection:
+        connection.execute("CREATE TABLE store_call (id serial PRIMARY KEY, name text)")
+        yield connection
+
+
+def calls(shop):
+    return sorted(name for (name,) in shop.execute("SELECT name FROM store_call"))
+
+
+def test_the_project_loads_while_orderwrights_database_is_down(shop, python):
+    with socket.socket() as not_listening:
+        not_listening.bind(("127.0.0.1", 0))
+        url = f"postgresql://127.0.0.1:{not_listening.getsockname()[1]}/orders"
+        assert "no issues" in python("-m", "django", "check", DATABASE_URL=url)
+
+
+def test_steps_survive_a_cancellation_and_closed_connections(shop, program, database, broker):
+    services = {"PAYMENT": "none", "RISK": "none", "MAIL": "none", "CARRIER": "manual", "WAREHOUSE": "manual"}
+    settings = {f"ORDERWRIGHT_{name}_SERVICE": value for name, value in services.items()} | {
+        "DJANGO_SETTINGS_MODULE": "store.settings",
+        "ORDERWRIGHT_CUSTOM_STEPS": '["store.steps:regular", "store.steps:other"]',
+        "ORDERWRIGHT_BACKOFF_S": "0.05",
+        "ORDERWRIGHT_ATTEMPTS": "3",
+    }
+    with program.running("worker", **settings) as worker, Client.connect(database) as client:
+        client.submit_many([order_document("exempt"), order_document("failing", email="customer@example.com")])
+        worker.await_output("in record_async")
+        client.submit(order_document("before"))
+        await_that(lambda: len(calls(shop)) == 4)
+        assert shop.execute(DISCONNECT).fetchall()
+        client.submit(order_document("after"))
+        await_that(lambda: {"regular after", "async after"} <= set(calls(shop)))
+        result = worker.stop()
+    assert result.code == 0
+    assert "customer@example.com" not in result.out + result.err
+    assert "async exempt" not in calls(shop)
+    with Connection("filesystem://", transport_options=broker) as connection:
+        task = connection.default_channel.basic_get("celery", no_ack=True)
+    [lines], *_ = pickle.loads(task.body)
+    assert task.headers["compression"] == "application/x-gzip"
+    assert [line.sku for line in lines] == ["cup", "pot"]
+
+
+def test_handlers_reconnect_and_leave_the_callers_transaction_open(shop, python, database):
+    with Client.connect(database) as client:
+        client.submit(order_document())
+    python("-c", SUBSCRIBER, DATABASE_URL=database)
+    assert calls(shop) == ["acreate", "create"]

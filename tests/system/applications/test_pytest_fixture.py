@@ -1,0 +1,69 @@
+"""Under the pytest fixture, an application's module-level clients never reach its real installation."""
+
+from orderwright import Client
+from tests.kit.orders import order_document
+from tests.kit.web.api_server import api_server
+
+CLIENTS = """
+import asyncio, os
+from orderwright import AsyncClient, Client, OrderDesk, OrderProducer
+
+API, TOKEN, DATABASE = os.environ["SHOP_API"], os.environ["SHOP_TOKEN"], os.environ["DATABASE_URL"]
+
+async def connect(*url):
+    return await AsyncClient.connect(*url)
+
+desk = OrderDesk.connect()
+without_url = [Client.connect(), Client.connect(lazy=True), asyncio.run(connect()), OrderProducer.connect()]
+os.environ.setdefault("ORDERWRIGHT_API_URL", API)  # as load_dotenv() does
+os.environ.setdefault("ORDERWRIGHT_API_TOKEN", TOKEN)
+without_url += [Client.connect(), AsyncClient(Client.connect(lazy=True))]
+with_url = [
+    Client.connect(DATABASE), Client.connect(API, token=TOKEN), asyncio.run(connect(DATABASE)), OrderProducer.connect(DATABASE)
+]
+"""
+TESTS = """
+import asyncio, pytest, imported_early
+from orderwright import AsyncClient, Client, Misconfigured
+
+pytest_plugins = ["orderwright.testing"]
+
+def submit(client, order_id):
+    result = client.submit(ORDER | {"order_id": order_id})
+    return asyncio.run(result) if asyncio.iscoroutine(result) else result
+
+@pytest.mark.parametrize("repetition", range(2))
+def test_module_level_clients(orderwright_pipeline, repetition):
+    import imported_late
+    for module in (imported_early, imported_late):
+        for number, client in enumerate(module.without_url):
+            order_id = f"{module.__name__}-{number}"
+            submit(client, order_id)
+            module.desk.hold(order_id)
+            assert orderwright_pipeline.client.get_order(order_id).holds
+        for client in module.with_url:
+            with pytest.raises(Misconfigured, match=f"the module {module.__name__} created a client with its own URL"):
+                submit(client, "accident")
+
+def test_without_the_fixture():
+    import imported_late
+    for client in imported_late.without_url:
+        with pytest.raises(Misconfigured, match="created during a test"):
+            submit(client, "accident")
+
+def test_a_url_in_a_test_is_deliberate(orderwright_pipeline):
+    submit(Client.connect(imported_early.API, token=imported_early.TOKEN), "deliberate")
+    submit(asyncio.run(AsyncClient.connect(imported_early.API, token=imported_early.TOKEN)), "deliberate")
+"""
+
+
+def test_only_a_deliberate_order_reaches_the_configured_installation(python, database, tmp_path):
+    (tmp_path / "imported_early.py").write_text(CLIENTS)
+    (tmp_path / "imported_late.py").write_text(CLIENTS)
+    (tmp_path / "test_shop.py").write_text(f"ORDER = {order_document()}\n{TESTS}")
+    with api_server(database) as api:
+        environment = {"DATABASE_URL": database, "SHOP_API": api.url, "SHOP_TOKEN": api.token}
+        output = python("-m", "pytest", "--tb=short", ORDERWRIGHT_TEST_DATABASE_URL=database, **environment)
+    assert "4 passed" in output
+    with Client.connect(database) as client:
+        assert [envelope.order_id for envelope in client.events(types=["OrderPlaced"])] == ["deliberate"]

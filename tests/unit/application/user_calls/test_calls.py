@@ -1,0 +1,87 @@
+"""How the shop's functions are called, and how their exceptions are reported."""
+
+import asyncio
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import structlog
+from structlog.testing import LogCapture
+
+from orderwright.application.user_calls import calls
+from orderwright.application.user_calls.calls import call_user_code
+from orderwright.application.user_calls.failures import type_and_location
+
+EMAIL = "customer@example.com"
+
+
+class Unprintable(Exception):
+    def __str__(self):
+        raise AttributeError
+
+
+@pytest.fixture
+def logged(monkeypatch):
+    capture = LogCapture()
+    monkeypatch.setattr(calls, "log", structlog.wrap_logger(None, [capture], structlog.BoundLogger))
+    return capture.entries
+
+
+def fail(error):
+    raise error
+
+
+async def fail_later(error):
+    await asyncio.sleep(0)
+    fail(error)
+
+
+@pytest.mark.parametrize("function", [fail, fail_later])
+@pytest.mark.parametrize(
+    "kind",
+    [ValueError, asyncio.CancelledError, SystemExit, KeyboardInterrupt, GeneratorExit, BaseException, Unprintable],
+)
+def test_any_exception_becomes_an_ordinary_failure_and_logs_only_frames(function, kind, logged):
+    with ThreadPoolExecutor(1) as pool:
+        error = pool.submit(call_user_code, lambda: function(kind(EMAIL)), name="erp").exception(10)
+    assert isinstance(error, Exception)
+    assert str(error)
+    assert type_and_location(error) == f"{kind.__name__} at test_calls.py:{fail.__code__.co_firstlineno + 1}"
+    assert logged[0]["exception"].endswith(f"in fail\n{kind.__name__}")
+    assert EMAIL not in str(logged)
+
+
+def test_the_log_has_the_frames_of_causes_and_of_a_groups_members(logged):
+    async def run_tasks():
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(fail_later(KeyError(EMAIL)))
+        except ExceptionGroup as error:
+            raise ValueError(EMAIL) from error
+
+    with pytest.raises(ValueError):
+        call_user_code(run_tasks, name="erp")
+    assert "in fail\nKeyError" in logged[0]["exception"]
+    assert EMAIL not in str(logged)
+
+
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, pytest.fail.Exception])
+def test_an_interrupt_still_stops_the_main_thread(kind):
+    with pytest.raises(kind):
+        call_user_code(lambda: fail(kind()), name="erp")
+
+
+def test_calls_from_several_threads_overlap_on_one_loop():
+    barrier = asyncio.Barrier(4)
+    with ThreadPoolExecutor(4) as pool:
+        results = [pool.submit(call_user_code, lambda: asyncio.wait_for(barrier.wait(), 10), name="") for _ in range(4)]
+    assert {result.result() for result in results} == {0, 1, 2, 3}
+
+
+@pytest.mark.parametrize("stop", [sys.exit, lambda: asyncio.get_running_loop().stop()])
+def test_the_shops_code_cannot_stop_the_loop(stop):
+    async def step():
+        asyncio.get_running_loop().call_soon(stop)
+        return await asyncio.sleep(0, "done")
+
+    assert [call_user_code(step, name="erp") for _ in range(2)] == ["done", "done"]
