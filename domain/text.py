@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import NamedTuple, Self
 
+from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import Money, format_money
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class TextValue:
+class TextValue(PublicModel):
     """A SKU, an amount, a time or a day that a sentence mentions. The fields that do not apply have no value.
 
     Attributes:

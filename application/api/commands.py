@@ -17,6 +17,7 @@ from orderwright.application.commands.validation import Lines
 from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.public_model import PublicStruct
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.text import TextValue, values_of
 from orderwright.domain.values import Address
@@ -45,7 +46,7 @@ class NewCustomsEntry(CustomsEntry, frozen=True, forbid_unknown_fields=True):
     """The customs data of an order line."""
 
 
-class CommandResponse(Struct, frozen=True, kw_only=True):
+class CommandResponse(PublicStruct, frozen=True, kw_only=True):
     """The outcome of a command. `reason` may explain the status `too_late`. `notice` says what was not done."""
 
     status: Status

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Annotated, Literal
 
-from msgspec import Meta, Raw, Struct
+from msgspec import Meta, Raw
 
 from orderwright.application import submission
 from orderwright.application.api.context import Context
@@ -11,6 +11,7 @@ from orderwright.application.api.operation import Operation
 from orderwright.application.api.scopes import Scope
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.submission import MAX_BYTES, FieldError, Refusal
+from orderwright.domain.public_model import PublicStruct
 
 MAX_BATCH_ORDERS = 500
 MAX_REQUEST_BYTES = MAX_BYTES + 1_024  # the largest order also fits in a batch
@@ -22,7 +23,7 @@ class OrderConflict(Refusal):
     code = "order_conflict"
 
 
-class SubmitResult(Struct, frozen=True, kw_only=True):
+class SubmitResult(PublicStruct, frozen=True, kw_only=True):
     """The outcome for one order. `conflict` means that an order with this ID but different content exists."""
 
     order_id: str | None
@@ -35,7 +36,7 @@ class SubmitResult(Struct, frozen=True, kw_only=True):
         return Refused(order_id=self.order_id, errors=self.errors, is_known=self.status == "conflict")
 
 
-class BatchResult(Struct, frozen=True, kw_only=True):
+class BatchResult(PublicStruct, frozen=True, kw_only=True):
     """One result per submitted order, in the same sequence."""
 
     results: tuple[SubmitResult, ...]

@@ -5,4 +5,6 @@ The engine is synchronous, so the caller's thread always waits for the result. S
 - `event_loop.py` to run an `async def` function;
 - `django_support.py` to treat each call as Django treats a request;
 - `failures.py` to describe an exception without personal data.
+
+`adapter_proxy.py` applies `calls.py` to each method of a custom adapter.
 """

@@ -4,13 +4,12 @@ from collections.abc import Callable
 from inspect import iscoroutine
 from typing import Any
 
-import structlog
-
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.user_calls.django_support import close_old_connections
 from orderwright.application.user_calls.failures import UNPRINTABLE, format_frames, is_interrupt, message_of
 from orderwright.domain.errors import Transient
 
-log = structlog.get_logger()
+log = get_logger()
 
 
 def run_user_code(function: Callable[[], object]) -> Any:  # noqa: ANN401 - unchecked output
@@ -27,8 +26,10 @@ def run_user_code(function: Callable[[], object]) -> Any:  # noqa: ANN401 - unch
         close_old_connections()
 
 
-def call_user_code(function: Callable[[], object], *, name: str, order_id: str | None = None) -> Any:  # noqa: ANN401
-    """Like `run_user_code`, but log the stack frames of every exception except `Transient`, which asks for a retry.
+def call_user_code(
+    function: Callable[[], object], *, name: str, order_id: str | None = None, expected: type[Exception] = Transient
+) -> Any:  # noqa: ANN401
+    """Like `run_user_code`, but log the stack frames of every exception that is not of the `expected` class.
 
     Callers need to catch only `Exception`. An exception such as `SystemExit` or `asyncio.CancelledError`, or one with a
     broken `__str__`, is replaced by a plain one with the same name and frames.
@@ -38,7 +39,7 @@ def call_user_code(function: Callable[[], object], *, name: str, order_id: str |
     except BaseException as error:
         if is_interrupt(error):
             raise
-        if not isinstance(error, Transient):
+        if not isinstance(error, expected):
             frames = format_frames(error)  # `log.exception` would include the message
             log.error("custom code raised an exception", name=name, order_id=order_id, exception=frames)  # noqa: TRY400
         message = message_of(error)

@@ -2,13 +2,14 @@
 
 import os
 import sys
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from functools import cache
 from threading import RLock
 
-import structlog
+from orderwright.application.diagnostics.lazy_logger import get_logger
 
-log = structlog.get_logger()
+log = get_logger()
 
 _setup_lock = RLock()  # the roles of `orderwright run` import the shop's modules on several threads
 
@@ -33,18 +34,12 @@ def set_up_django() -> None:
             log.warning("cannot set up Django from DJANGO_SETTINGS_MODULE", reason=f"{type(error).__name__}: {error}")
 
 
-def uses_django() -> bool:
-    """Return whether Django is set up in this process."""
-    apps = getattr(sys.modules.get("django.apps"), "apps", None)
-    return apps is not None and bool(apps.ready)
-
-
 def close_old_connections() -> None:
     """Close this thread's broken and expired connections, as Django does before and after each request.
 
     A connection with an open transaction stays open, because the transaction belongs to the caller, such as a test.
     """
-    if not uses_django():
+    if not _uses_django():
         return
     from django.db import connections
 
@@ -53,3 +48,29 @@ def close_old_connections() -> None:
             has_manual_transaction = not connection.autocommit and not connection.errors_occurred
             if not connection.in_atomic_block and not has_manual_transaction:
                 connection.close_if_unusable_or_obsolete()
+
+
+@asynccontextmanager
+async def own_query_thread() -> AsyncIterator[None]:
+    """Give a coroutine its own thread and connections for Django's async queries, as an ASGI request has.
+
+    By default, all coroutines would share one thread, so one slow query would delay every async step.
+    """
+    if not _uses_django():
+        yield
+        return
+    from asgiref.sync import ThreadSensitiveContext, sync_to_async
+    from django.db import connections
+
+    async with ThreadSensitiveContext():
+        try:
+            yield
+        finally:
+            with suppress(Exception):  # a cleanup must not replace the call's result
+                await sync_to_async(connections.close_all)()
+
+
+def _uses_django() -> bool:
+    """Return whether Django is set up in this process."""
+    apps = getattr(sys.modules.get("django.apps"), "apps", None)
+    return apps is not None and bool(apps.ready)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from threading import Thread
 from typing import Any
 
-from orderwright.application.user_calls.django_support import uses_django
+from orderwright.application.user_calls.django_support import own_query_thread
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process ID, because threads do not survive a fork
 
@@ -23,24 +23,17 @@ def run_coroutine(coroutine: Coroutine[Any, Any, object]) -> object:
 
     async def run() -> None:
         try:
-            outcome.set_result(await coroutine)
+            async with own_query_thread():
+                result = await coroutine
+            outcome.set_result(result)
         except BaseException as error:  # noqa: BLE001 - asyncio would lose the frames of a `CancelledError`
             outcome.set_exception(error)
 
-    def start() -> Future[None]:
-        return asyncio.run_coroutine_threadsafe(run(), _shared_loop())
-
-    async def start_and_wait() -> None:
-        await asyncio.wrap_future(start())
-
-    if uses_django() and not _has_running_loop():
-        from asgiref.sync import async_to_sync
-
-        # Django's async queries then run on this thread and its connection. By default, all would share one thread.
-        async_to_sync(start_and_wait)()
-    else:
-        start().result()
-    return outcome.result()
+    task = asyncio.run_coroutine_threadsafe(run(), _shared_loop())
+    try:
+        return outcome.result()
+    finally:
+        task.cancel()  # has an effect only if a signal interrupted the wait
 
 
 def _shared_loop() -> asyncio.AbstractEventLoop:
@@ -62,11 +55,3 @@ def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
     while True:
         with suppress(SystemExit, KeyboardInterrupt):  # asyncio stops the loop if any task raises one of these
             loop.run_forever()
-
-
-def _has_running_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True

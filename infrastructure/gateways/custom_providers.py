@@ -11,6 +11,8 @@ from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
 from orderwright.application.ports.providers import Options, Provider, Service, Webhook, WebhookParser
 from orderwright.application.settings.startup_settings import PROVIDER_NAME, Settings
+from orderwright.application.user_calls.adapter_proxy import AdapterProxy
+from orderwright.application.user_calls.calls import call_user_code
 from orderwright.application.user_code import import_object
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, UndecodableMessage
 from orderwright.domain.streams import order_of_key
@@ -34,7 +36,7 @@ def describe(service: Service, path: str) -> ProviderDescription:
 
     def build(context: AdapterContext) -> Any:  # noqa: ANN401 - an adapter
         with _loading(service, path):
-            return declared.build(_options(declared.name, context.settings))
+            return AdapterProxy(declared.build(_options(declared.name, context.settings)))
 
     def webhooks(settings: Settings) -> EventParser | None:
         with _loading(service, path):
@@ -48,9 +50,9 @@ def describe(service: Service, path: str) -> ProviderDescription:
         checkout_prefixes=declared.checkout_prefixes,
         validate=partial(_validate, declared.validate) if declared.validate else None,
         webhooks=webhooks,
-        listing=declared.listing,
-        test_payment=declared.test_payment,
         initial_settings={"sync_payments": True} if declared.checkout_prefixes or declared.listing else {},
+        listing=partial(_with_own_adapter, declared.listing) if declared.listing else None,
+        test_payment=partial(_with_own_adapter, declared.test_payment) if declared.test_payment else None,
         may_share_adapter=declared is not target,
     )
 
@@ -77,10 +79,14 @@ def _options(name: str, settings: Settings) -> Options:
     return Options(name, {key: value.get_secret_value() for key, value in settings.providers.get(name, {}).items()})
 
 
+def _with_own_adapter(function: Callable[..., Any], proxy: AdapterProxy, *arguments: object) -> Any:  # noqa: ANN401
+    return function(proxy.__wrapped__, *arguments)
+
+
 def _validate(validate: Callable[[Money, str], object], amount: Money, token: str) -> None:
     """Accept the order if the validation itself fails, because the customer may have paid."""
     try:
-        validate(amount, token)
+        call_user_code(partial(validate, amount, token), name="validate", expected=CommandRefused)
     except CommandRefused:
         raise
     except Exception as error:  # noqa: BLE001 - its message may quote the token
@@ -89,7 +95,8 @@ def _validate(validate: Callable[[Money, str], object], amount: Money, token: st
 
 def _parse_webhook(name: str, parse: WebhookParser, headers: Mapping[str, str], body: bytes) -> WebhookEvent | None:
     try:
-        webhook = parse(headers, body)
+        # Anyone can send a malformed request, so its stack frames must not fill the log.
+        webhook = call_user_code(partial(parse, headers, body), name="webhooks", expected=Exception)
         return None if webhook is None else _to_event(name, webhook)
     except OrderwrightError:
         raise

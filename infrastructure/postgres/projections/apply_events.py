@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from traceback import format_tb
 
 import psycopg
-import structlog
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.projections.envelope import EventEnvelope, Undecodable
 from orderwright.application.projections.projection import Projection
 from orderwright.application.user_calls.calls import run_user_code
@@ -22,7 +22,7 @@ from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 
-log = structlog.get_logger()
+log = get_logger()
 
 _TRANSIENT_ERRORS = (psycopg.OperationalError, psycopg.InterfaceError, MemoryError)
 _MAX_REASON_LENGTH = 500

@@ -77,11 +77,11 @@ from django.db import transaction
 from orderwright import Subscription
 from store.models import Call
 
-for name in ("create", "acreate"):
+for name in ("acreate", "create"):
     def record(envelope):
         return getattr(Call.objects, name)(name=name)
 
-    Call.objects.count()
+    django.db.connection.connect()
     with psycopg.connect(**settings.SERVER) as connection:
         assert connection.execute({DISCONNECT!r}).fetchall()
     with Subscription.connect(name, types=["OrderPlaced"], start="beginning") as subscription:
@@ -89,10 +89,11 @@ for name in ("create", "acreate"):
             subscription.catch_up(record)
         except django.db.OperationalError:
             subscription.catch_up(record)
-    with Subscription.connect(name + "-atomic", start="beginning") as subscription, transaction.atomic():
-        subscription.catch_up(record)
-        assert Call.objects.filter(name=name).count() > 1
-        transaction.set_rollback(True)
+
+with Subscription.connect("atomic", start="beginning") as subscription, transaction.atomic():
+    subscription.catch_up(record)
+    assert Call.objects.count() > 2
+    transaction.set_rollback(True)
 """
 
 
@@ -131,7 +132,7 @@ def test_steps_survive_a_cancellation_and_closed_connections(shop, program, data
     services = {"PAYMENT": "none", "RISK": "none", "MAIL": "none", "CARRIER": "manual", "WAREHOUSE": "manual"}
     settings = {f"ORDERWRIGHT_{name}_SERVICE": value for name, value in services.items()} | {
         "DJANGO_SETTINGS_MODULE": "store.settings",
-        "ORDERWRIGHT_CUSTOM_STEPS": '["store.steps:regular", "store.steps:other"]',
+        "ORDERWRIGHT_CUSTOM_STEPS": "store.steps:regular,store.steps:other",
         "ORDERWRIGHT_BACKOFF_S": "0.05",
         "ORDERWRIGHT_ATTEMPTS": "3",
     }

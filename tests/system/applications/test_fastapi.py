@@ -4,8 +4,10 @@ import asyncio
 import json
 import runpy
 from dataclasses import is_dataclass
+from typing import Annotated
 
 import pytest
+from fastapi import Body
 from pydantic import TypeAdapter
 
 from orderwright import models
@@ -93,7 +95,7 @@ def returning(result):
 
 def test_a_value_can_be_a_body(app):
     @app.post("/city")
-    def city(address: Address) -> str:
+    def city(address: Annotated[Address, Body()]) -> str:
         return address.city
 
     assert post(app, "/city", order_document()["ship_to"]) == (200, "Oslo")

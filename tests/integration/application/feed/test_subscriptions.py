@@ -102,7 +102,7 @@ def test_run_retries_the_failed_event_before_later_ones(subscription, caplog):
     with running(subscription, handle):
         await_that(lambda: "C" in seen)
     assert seen == list("ABBC")
-    assert "ConnectionError: receiver is down" in caplog.text
+    assert "in handle\nConnectionError" in caplog.text
 
 
 def test_a_running_consumer_follows_a_skip_during_its_backoff_and_a_rewind_while_idle(subscription, mover, monkeypatch):

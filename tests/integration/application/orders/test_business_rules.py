@@ -1,5 +1,6 @@
 """Test the user-defined rules that put orders on hold and choose warehouses, with a real worker."""
 
+import asyncio
 import sys
 from types import SimpleNamespace
 
@@ -103,7 +104,10 @@ def test_the_first_warehouse_with_stock_ships_and_an_omitted_one_never_does(shop
     ],
 )
 def test_a_failing_rule_stops_only_its_order(shop, rules, worker, name, invalid):
-    results = {f"bad{n}": result for n, result in enumerate([*invalid, KeyError("zone"), SystemExit(1)])}
+    results = {
+        f"bad{n}": result
+        for n, result in enumerate([*invalid, KeyError("zone"), SystemExit(1), asyncio.CancelledError()])
+    }
     default = getattr(rules, name)
 
     def rule(order, *arguments):

@@ -83,7 +83,7 @@ def test_custom_adapter_loads_from_the_working_directory(settings, tmp_path, mon
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", [])
     settings = settings.model_copy(update={"payment_service": "adapter_in_working_directory:create"})
-    assert providers.load("payment", settings).build(AdapterContext(settings, ExitStack())) == "adapter"
+    assert providers.load("payment", settings).build(AdapterContext(settings, ExitStack())).upper() == "ADAPTER"
 
 
 @pytest.mark.parametrize(

@@ -3,14 +3,20 @@
 import asyncio
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from inspect import signature
 
 import pytest
 import structlog
 from structlog.testing import LogCapture
 
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.user_calls import calls
 from orderwright.application.user_calls.calls import call_user_code
 from orderwright.application.user_calls.failures import type_and_location
+from orderwright.domain.errors import Poison
+from orderwright.infrastructure.gateways.adapter_selection import Services
+from orderwright.infrastructure.gateways.provider import AdapterContext
 
 EMAIL = "customer@example.com"
 
@@ -85,3 +91,19 @@ def test_the_shops_code_cannot_stop_the_loop(stop):
         return await asyncio.sleep(0, "done")
 
     assert [call_user_code(step, name="erp") for _ in range(2)] == ["done", "done"]
+
+
+class Gateway:
+    def inquire(self, key):
+        fail(key)
+
+
+def test_a_custom_adapter_keeps_its_interface_and_errors_but_cannot_stop_the_worker(logged):
+    gateway = Services(AdapterContext(Settings(payment_service=f"{__name__}:Gateway"), ExitStack())).payments()
+    assert list(signature(gateway.inquire).parameters) == ["key"]
+    assert not hasattr(gateway, "refund")
+    with pytest.raises(Poison):
+        gateway.inquire(Poison("unknown key"))
+    with pytest.raises(Exception, match=EMAIL):
+        gateway.inquire(asyncio.CancelledError(EMAIL))
+    assert [entry["name"] for entry in logged] == ["Gateway.inquire"]
