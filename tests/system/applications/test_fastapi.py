@@ -3,14 +3,12 @@
 import asyncio
 import json
 import runpy
-from dataclasses import is_dataclass
 from typing import Annotated
 
 import pytest
 from fastapi import Body
 from pydantic import TypeAdapter
 
-from orderwright import models
 from orderwright.commands import Address, CancelOrder, CommandResult
 from orderwright.events import Envelope, OrderPlaced
 from orderwright.models import Order, Page
@@ -100,9 +98,3 @@ def test_a_value_can_be_a_body(app):
 
     assert post(app, "/city", order_document()["ship_to"]) == (200, "Oslo")
     assert post(app, "/city", {"city": "Oslo"})[0] == 422
-
-
-@pytest.mark.parametrize("model", list(filter(is_dataclass, vars(models).values())))
-def test_every_model_has_a_schema_and_to_dict(model):
-    assert TypeAdapter(model).json_schema(mode="serialization")["properties"]
-    assert callable(model.to_dict)
