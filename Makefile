@@ -65,7 +65,7 @@ newest: venv-dev ## test the newest dependency versions that pyproject.toml allo
 ##@ Benchmarks
 
 .PHONY: bench
-bench: venv-dev ## measure the parts of the engine: workers, stock, submission, read models, latency and idle load
+bench: venv-dev ## measure the parts of the engine: workers, stock, submission, read models and latency
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 .PHONY: bench-check

@@ -17,7 +17,6 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from benchmarks import history, projectors
 from benchmarks.backorders import measure_backorders
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
-from benchmarks.idle import idle
 from benchmarks.latency import RATE, times_ms
 from benchmarks.machine import describe
 from benchmarks.machine_baselines import commits, copied_per_s, python_per_s
@@ -26,7 +25,6 @@ from benchmarks.result_tables import Figure, rows, text
 from benchmarks.submission import submitted_per_s
 
 CEILING_S = 3.0
-IDLE_S = 15.0
 IN_PROCESS = "end to end, in-process gateways"
 Benchmark = Callable[[], Iterator[Figure]]
 
@@ -111,11 +109,6 @@ def latency(orders: int) -> Iterator[Figure]:
         )
 
 
-def idle_load() -> Iterator[Figure]:
-    for name, value in idle(IDLE_S).items():
-        yield Figure(name=f"idle: {name}", value=value, unit="per second" if name == "transactions" else "% of a core")
-
-
 def _flow(name: str, results: Figures) -> Figure:
     return Figure(
         name=name, value=results.flow_per_s, unit="orders/s", cost_us=(results.worker_us, results.postgres_us)
@@ -132,7 +125,7 @@ def _options() -> argparse.Namespace:
         "--only",
         default="",
         help="run benchmarks whose name contains this text: "
-        "ceilings, flow, history, restart, waiting, submission, read models, latency, idle",
+        "ceilings, flow, history, restart, waiting, submission, read models, latency",
     )
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
     return parser.parse_args()
@@ -150,7 +143,6 @@ def _measure_all(options: argparse.Namespace) -> list[Figure]:
         "submission": lambda: submission(5 * orders),
         "read models": lambda: read_models(20 * orders),
         "latency": lambda: latency(100),
-        "idle": idle_load,
     }
     selected = {name: figures for name, figures in benchmarks.items() if options.only in name}
     with ExitStack() as stack:
