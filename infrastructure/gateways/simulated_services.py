@@ -59,34 +59,44 @@ class SimulationGuard:
         self, settings: Settings, unknown: Collection[str], refuse: Callable[[SimulatedServices], object]
     ) -> None:
         self._settings = settings
-        self._unknown = set(unknown)
+        self._unknown = unknown
+        self._cleared: set[tuple[str, str]] = set()
         self._refuse = refuse
 
     def __call__(self, request: outside.Request) -> None:
         """Raise `Unavailable` if the request would combine a live service with a simulated one."""
-        if self._unknown and (service := _service_of(request)) in self._unknown:
-            run_blocking(lambda: self._check(service))
+        service = _service_of(request)
+        if service is None or service not in self._unknown:
+            return
+        warehouse = request.service_name if isinstance(request, outside.PickRequest) else ""
+        if (service, warehouse) not in self._cleared:
+            run_blocking(lambda: self._check(service, warehouse))
+            self._cleared.add((service, warehouse))
 
-    def _check(self, service: str) -> None:
+    def _check(self, service: Service, warehouse: str) -> None:
+        """Check only the called warehouse's health, so that the outage of another one does not stop it."""
+        is_configured = any(item.id == warehouse for item in self._settings.warehouses)
+        own = self._settings.of_warehouse(warehouse) if is_configured else self._settings
+        kind = _kind(service, _choice(service, own), own)
         found = find_simulated_services(self._settings)
+        suspects = {*found.simulated, *(name for name in found.unknown if name != service)}
+        has_counterpart = found.live_connections or any(providers.must_be_real(name, own) for name in suspects)
+        if kind == "unknown" and has_counterpart:
+            raise Unavailable(
+                f"the {service} service fails its health check, so its mode is unknown; run `orderwright doctor`"
+            )
         try:
             self._refuse(found)
         except Misconfigured as error:
             raise Unavailable(str(error)) from None
-        others = {name for name in (*found.simulated, *found.unknown) if name != service}
-        if service in found.unknown and any(providers.must_be_real(name, self._settings) for name in others):
-            raise Unavailable(
-                f"the {service} service fails its health check, so its mode is unknown; run `orderwright doctor`"
-            )
-        self._unknown &= set(found.unknown) - {service}
 
 
-def _service_of(request: outside.Request) -> str:
+def _service_of(request: outside.Request) -> Service | None:
     if isinstance(request, outside.PaymentRequest):
         return "payment"
     if isinstance(request, outside.ParcelRequest):
         return "carrier"
-    return "warehouse" if isinstance(request, outside.PickRequest) else ""
+    return "warehouse" if isinstance(request, outside.PickRequest) else None
 
 
 def _choice(name: str, settings: Settings) -> str:

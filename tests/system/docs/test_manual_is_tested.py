@@ -25,7 +25,7 @@ TESTED = {
         "integration/application/shops/test_opening_stock.py",
     ),
     "docs/how-to/custom-steps.md": (2, "system/docs/test_custom_steps.py"),
-    "docs/how-to/custom-integrations.md": (2, "system/docs/test_custom_integrations.py"),
+    "docs/how-to/custom-integrations.md": (3, "system/docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (6, "system/docs/test_development_server.py", "system/docs/test_back_office.py"),
     "docs/how-to/email.md": (1, "system/docs/test_providers.py", "unit/infrastructure/gateways/mail/test_rendering.py"),
     "docs/how-to/event-feed.md": (11, "system/docs/test_event_feed.py", "system/installed/test_projection_tutorial.py"),

@@ -115,10 +115,12 @@ def test_example_warehouse_conforms_and_requires_its_token(program: Program) -> 
 def test_gift_cards_pay_for_an_order(program: Program, simulator: Simulator, tmp_path: Path) -> None:
     receive(program, "TEA", 3)
     receive(program, "CUP", 1)
-    card_env = {"GIFT_CARDS": str(tmp_path / "test.db"), "PYTHONPATH": f"{ROOT / 'src'}:{EXAMPLES}"}
+    card_env = {"GIFT_CARDS": str(tmp_path / "live.db"), "PYTHONPATH": f"{ROOT / 'src'}:{EXAMPLES}"}
     issue(program, "CARD-1", 2000, **card_env)
     service_env = {**card_env, "ORDERWRIGHT_PAYMENT_SERVICE": "gift_cards:gateway"}
-    with program.running("worker", "--gateway-url", simulator.url, **service_env):
+    with program.running(
+        "worker", "--gateway-url", simulator.url, ORDERWRIGHT_ALLOW_SIMULATED="carrier", **service_env
+    ):
         place(program, tmp_path, 1, payment={"token": "CARD-1"})
         await_that(lambda: order(program)["outcome"] == "delivered")
         place(program, tmp_path, 2, payment={"token": "CARD-1"})
