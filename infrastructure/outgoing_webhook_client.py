@@ -98,6 +98,7 @@ class HttpWebhookClient:
         if header := response.headers.get("Retry-After"):
             with suppress(InvalidHeader, ValueError, OverflowError):
                 retry_after_s = float(Retry().parse_retry_after(header))
+        # The summary is stored, and `doctor` recognizes "HTTP 410", so its format must not change.
         return Response(response.status, f"HTTP {response.status}", retry_after_s)
 
     def _reuse(self) -> tuple[HTTPConnection, float] | None:

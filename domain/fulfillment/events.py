@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_origin, format_units
 from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, Units, add_units, common_units, subtract_units
 
@@ -112,7 +113,7 @@ class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def _summary(self) -> str:
-        return f"label rejected ({self.code})"
+        return Text("label rejected (", stored_text(self.code), ")")
 
 
 class LabelVoided(TimelineEvent, frozen=True, kw_only=True):

@@ -9,6 +9,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
 from orderwright.domain.shipping import ParcelDetails, describe_cost
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, Units
 
@@ -287,7 +288,7 @@ class ReturnLabelFailed(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def _summary(self) -> str:
-        return f"label request for return {self.number} rejected ({self.code})"
+        return Text(f"label request for return {self.number} rejected (", stored_text(self.code), ")")
 
 
 class ReturnLabelCallNotDone(TimelineEvent, frozen=True, kw_only=True):

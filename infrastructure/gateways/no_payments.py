@@ -10,7 +10,8 @@ from typing import NoReturn
 
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Poison
-from orderwright.domain.values import Money, format_money
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.provider import PaymentFeatures, ProviderDescription
 
 
@@ -34,8 +35,11 @@ class NoPaymentGateway:
 
 def _reject_charge(amount: Money, _token: str) -> NoReturn:
     raise CommandRefused(
-        f"{format_money(amount)} would have to be charged, but `payment_service` is `none`; take the payment in the "
-        "shop, and list it in `settled`",
+        Text(
+            amount,
+            " would have to be charged, but `payment_service` is `none`; take the payment in the "
+            "shop, and list it in `settled`",
+        ),
         field="payment",
     )
 

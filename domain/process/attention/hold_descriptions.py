@@ -33,6 +33,7 @@ from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.returns import compensation_advice, found_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text, join, product
 
 
@@ -74,8 +75,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     if reason is HoldReason.RECOVERY:
         return stored_order_text(view, "; ".join(view.process.recovery.doubts))
     if reason is HoldReason.INCORRECT_ADDRESS:
-        return "; ".join(_refused_labels(view))
-    return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
+        return stored_text("; ".join(_refused_labels(view)))
+    return stored_text("; ".join(_label_problems(view))) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
 def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, PLR0912 - one case per reason

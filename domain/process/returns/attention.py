@@ -18,6 +18,7 @@ from orderwright.domain.process.returns import (
 )
 from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
 
 
@@ -101,7 +102,11 @@ def return_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.RETURN_LABEL,
                 key=key,
                 tag=f"return {number} has no label",
-                problem=f"The carrier rejected the label for return {number} ({code_in_words(item.label.error)})",
+                problem=Text(
+                    f"The carrier rejected the label for return {number} (",
+                    stored_text(code_in_words(item.label.error)),
+                    ")",
+                ),
                 action=f"{start} the customer another label and dismiss this item.",
                 actions=(Action(ActionName.BUY_RETURN_LABEL, view.order_id, number=number), dismiss_action(view, key)),
             )
