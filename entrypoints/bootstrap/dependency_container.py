@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from orderwright.application.bundles.catalog import BundleCatalog
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.application.feed.checkpoint_moves import CheckpointMover
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
 
@@ -119,6 +120,13 @@ class Runtime:
     def open_feed(self) -> EventFeed:
         """Open the event feed on the primary database."""
         return self.storage.store().open_feed()
+
+    def checkpoint_mover(self, *, actor: str, reason: str, dry_run: bool) -> "CheckpointMover":
+        """Build the operator's actions on subscriptions."""
+        from orderwright.application.feed.checkpoint_moves import CheckpointMover
+
+        store = self.storage.store()
+        return CheckpointMover(feed=store.open_feed(), store=store, actor=actor, reason=reason, dry_run=dry_run)
 
     @once
     def dead_letter_manager(self) -> "DeadLetterManager":

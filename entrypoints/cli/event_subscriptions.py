@@ -1,9 +1,7 @@
 """`orderwright subscriptions`: manage the subscriptions through which Python clients receive events."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -11,9 +9,6 @@ from orderwright.entrypoints.cli.arguments import Reason, parse_time_option, req
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.write_commands import DryRun
-
-if TYPE_CHECKING:
-    from orderwright.application.feed.checkpoint_moves import CheckpointMover
 
 app = group("subscriptions", "Manage the event subscriptions of Python programs.")
 
@@ -50,7 +45,8 @@ def skip(
     """Skip the event on which a subscription's handler fails. The subscriber can keep running."""
     from orderwright.application.feed.envelope import from_recorded
 
-    with _mover(cli, reason, dry_run=dry_run) as mover:
+    with cli.runtime() as runtime:
+        mover = runtime.checkpoint_mover(actor=cli.actor, reason=required_reason(reason), dry_run=dry_run)
         skipped = from_recorded(mover.skip(name, position))
     order = f" of order {skipped.order_id}" if skipped.order_id else ""
     cli.echo(f"{name}: {'would skip' if dry_run else 'skipped'} {skipped.type}{order} at position {position}")
@@ -74,7 +70,8 @@ def rewind(
     target = after if since is None else parse_time_option(cli, since, "--since")
     if target is None or (after is not None and since is not None):
         raise Usage("pass either --after POSITION or --since TIME")
-    with _mover(cli, reason, dry_run=dry_run) as mover:
+    with cli.runtime() as runtime:
+        mover = runtime.checkpoint_mover(actor=cli.actor, reason=required_reason(reason), dry_run=dry_run)
         old, new = mover.rewind(name, target)
     verb = "would rewind" if dry_run else "rewound"
     cli.echo(f"{name}: {verb} from position {old} to {new}; events to repeat: up to {old - new}")
@@ -106,18 +103,3 @@ def delete(
             )
         delete_subscription(runtime.open_feed(), runtime.coordination.leases("cli"), name)
     cli.echo(f"deleted subscription {name}")
-
-
-@contextmanager
-def _mover(cli: Cli, reason: str, *, dry_run: bool) -> Iterator["CheckpointMover"]:
-    from orderwright.application.feed.checkpoint_moves import CheckpointMover
-
-    explanation = required_reason(reason)
-    with cli.runtime() as runtime:
-        yield CheckpointMover(
-            feed=runtime.open_feed(),
-            store=runtime.storage.store(),
-            actor=cli.actor,
-            reason=explanation,
-            dry_run=dry_run,
-        )
