@@ -113,6 +113,7 @@ def _check_invariants(run: Run, outcome: Outcome, allowed: AllowedAnomalies) -> 
         letters=allowed.letters,
         doubled_numbers=allowed.doubled_numbers,
         attempts=run.row.attempts,
+        backoff_cap_s=run.row.backoff_cap_s,
     )
     outcome.counts = count_outcomes(evidence, f"{run.row.number}-")
     outcome.verdict = {True: "valid", False: "broken", None: "unknown"}[verdict.valid]
@@ -144,6 +145,7 @@ def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: All
             letters=allowed.letters,
             doubled_numbers=allowed.doubled_numbers,
             attempts=run.row.attempts,
+            backoff_cap_s=run.row.backoff_cap_s,
         )
         outcome.retryable = recovered and verdict.valid is True
     except Exception as secondary_error:  # noqa: BLE001 - must not hide the original error

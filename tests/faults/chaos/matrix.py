@@ -46,7 +46,7 @@ class Row:
     """One fault scenario.
 
     `errors` lists the log patterns that the fault may cause (see `tests.kit.checker.expect`). `outage_s` is the longest
-    allowed time without progress, and `attempts` the most attempts of one job.
+    allowed time without progress. `attempts` and `backoff_cap_s` are the retry limits that the checker expects.
     """
 
     number: str
@@ -58,6 +58,7 @@ class Row:
     errors: tuple[str, ...] = ()
     outage_s: float = 30.0
     attempts: int = 8
+    backoff_cap_s: float = 60.0
     letters: bool = False
     doubled_numbers: bool = False
     name: str = ""

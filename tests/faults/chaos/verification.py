@@ -30,6 +30,7 @@ def judge_shop(
     letters: bool = False,
     doubled_numbers: bool = False,
     attempts: int = 8,
+    backoff_cap_s: float = 60.0,
 ) -> tuple[Evidence, Verdict]:
     """Check all invariants. Call this after the faults have ended and the pipeline is idle."""
     evidence = shop.evidence(watched=shop.watched, logs=shop.folder)
@@ -39,6 +40,7 @@ def judge_shop(
         errors=(*EXPECTED_ERRORS, *errors),
         lease_s=LEASE_S,
         attempts=attempts,
+        backoff_cap_s=backoff_cap_s,
         outage_s=120.0,
         late_s=60.0,
         doubled_numbers=doubled_numbers,

@@ -6,6 +6,7 @@ from tests.kit.waiting import await_that
 
 TESTS = "tests/integration/workers/step_worker/test_low_traffic.py"
 OUTAGE_S = 130  # longer than the longest backoff of eight attempts
+PAYMENT_RETRIES = {"attempts": 20, "backoff_cap_s": 300.0}  # the highest default limits
 
 covered_by_tests(
     "F67c",
@@ -38,4 +39,6 @@ for number, service, operation in (
     ("F67h", "mail", "notify"),
 ):
     fault = f"the {service} service returns HTTP 503 for {OUTAGE_S} s while one order waits"
-    row(number, fault, group="low_traffic", level="N", outage_s=OUTAGE_S + 330, attempts=20)(_outage_of(operation))
+    row(number, fault, group="low_traffic", level="N", outage_s=OUTAGE_S + 330, **PAYMENT_RETRIES)(
+        _outage_of(operation)
+    )
