@@ -32,7 +32,7 @@ if ! getent passwd orderwright >/dev/null; then
     useradd --system --user-group --home-dir /var/lib/orderwright --shell /usr/sbin/nologin orderwright
 fi
 install --directory --owner orderwright --group orderwright /var/lib/orderwright
-install --directory --group orderwright --mode 750 /etc/orderwright
+install --directory --group orderwright --mode 750 /etc/orderwright /etc/orderwright/code
 cp --recursive "$deploy/systemd/." /etc/systemd/system/
 systemctl daemon-reload
 

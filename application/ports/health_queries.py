@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from pathlib import Path
 from typing import Literal, NamedTuple, Protocol
 
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -145,6 +146,18 @@ class EpochStatus:
 
     reached: int | None
     fenced: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupStatus:
+    """The backup of a single server. `lag_bytes` is None if the stream of commits has stopped."""
+
+    cluster: str
+    directory: Path
+    is_stream_enabled: bool
+    is_timer_enabled: bool
+    lag_bytes: int | None
+    backed_up_at: datetime | None
 
 
 class BrokerStatus(Protocol):

@@ -11,7 +11,8 @@ import json
 import os
 import re
 import tomllib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, get_args
@@ -114,6 +115,21 @@ def load(
     return settings, origins
 
 
+def load_only(names: Collection[str], *, file: Path | None = None) -> Settings:
+    """Load the named text settings and leave the others at their defaults, so that errors in those do not matter."""
+    path = named_file(file) or Path(FILE)
+    try:
+        from_file = _from_file(path, must_exist=False)
+    except Misconfigured:
+        from_file = _from_valid_lines(path)
+    values: dict[str, Any] = {}
+    for origin, layer in ((str(path), from_file), ("environment", _from_environment(os.environ))):
+        selected = {key: value for key, value in layer.items() if key.removesuffix("_file") in names}
+        secrets = _from_secret_files(selected, origin, _secret_files())
+        values |= selected | secrets
+    return load(values, environment={}, file=Path(os.devnull))[0]
+
+
 def named_file(file: Path | None, environment: Mapping[str, str] = os.environ) -> Path | None:
     """Return the settings file that `--config` or else the environment names, if any."""
     named = file or environment.get(f"{PREFIX}CONFIG")
@@ -211,6 +227,15 @@ def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
     # A number with thousands of digits raises a plain `ValueError`, not a `TOMLDecodeError`.
     except (OSError, UnreadableTextError, ValueError) as error:
         raise Misconfigured(f"settings file {path}: {error}") from None
+
+
+def _from_valid_lines(path: Path) -> dict[str, Any]:
+    """Read the single-line settings of a file that has a syntax error."""
+    values: dict[str, Any] = {}
+    for line in path.read_text(encoding="utf-8-sig", errors="replace").splitlines():
+        with suppress(ValueError):
+            values |= tomllib.loads(line)
+    return values
 
 
 def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:

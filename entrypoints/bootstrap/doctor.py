@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
+    backups,
     encryption,
     etcd,
     installation,
@@ -24,6 +26,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.postgres.backup_status import read_backup_status
 
 if TYPE_CHECKING:
     from orderwright.workers.alerts.scanner import HealthScanner
@@ -61,6 +64,7 @@ def health_checks(
         ),
         data={
             "restore": lambda: postgres_safety.recent_restore(storage.store().restores.latest(), storage.store().now()),
+            "backups": lambda: backups.examine(read_backup_status(storage.dsn()), datetime.now(UTC)),
             "replica": lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
             "projections": lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
             integrity.SAMPLE_CHECK: lambda: [

@@ -4,6 +4,7 @@ The first SIGTERM or SIGINT starts a graceful shutdown. A second signal stops th
 """
 
 import os
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -144,6 +145,9 @@ def alerts(
             "--once", help="run the alert checks once, print the daily summary, and exit without sending email"
         ),
     ] = False,
+    failed_unit: Annotated[
+        str | None, typer.Option(hidden=True, help="for the alarm unit: email this unit's journal from standard input")
+    ] = None,
 ) -> int:
     """Send alerts and a daily summary to the email address in the alert_mail setting.
 
@@ -159,6 +163,11 @@ def alerts(
     from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
     from orderwright.workers.alerts.email_rendering import render_daily_summary
 
+    if failed_unit:
+        from orderwright.entrypoints.cli.systemd import email_unit_failure
+
+        email_unit_failure(failed_unit, journal=sys.stdin.buffer.read().decode(errors="replace"), config=cli.config)
+        return 0
     if not once:
         return serve(cli, "watch", alert_worker)
     with cli.runtime() as runtime:

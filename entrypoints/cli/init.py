@@ -23,7 +23,8 @@ Values = dict[str, Any]
 
 KEYS = ("master_key", "customer_link_keys")
 SERVER_COMMANDS = """sudo tail /etc/orderwright/master_key /etc/orderwright/customer_link_keys
-sudo systemctl enable --now orderwright pg_receivewal@{cluster} pg_basebackup@{cluster}.timer
+sudo systemctl enable --now orderwright pg_receivewal@{cluster} pg_basebackup@{cluster}.timer \\
+    orderwright-reconcile.timer orderwright-trial-restore@{cluster}.timer
 sudo systemctl start pg_basebackup@{cluster}
 sudo -u orderwright orderwright users add NAME --role administer
 sudo -u orderwright orderwright doctor"""

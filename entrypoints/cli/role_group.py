@@ -26,12 +26,14 @@ from orderwright.application.diagnostics.heartbeat_probes import (
 )
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli.background_processes import THREAD_ROLES, BackgroundProcess
+from orderwright.entrypoints.cli.systemd import notify_ready
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
 log = structlog.get_logger()
 
+READY_WAIT_S = 10.0
 FIRST_STAGE_SHARE = 0.75  # of `grace_s`; a worker waits up to half of it for its calls
 
 Process = TypeVar("Process", bound=BackgroundProcess)
@@ -94,6 +96,7 @@ class RoleGroup:
         for role in roles:
             role.thread.start()
         log.info("roles started", roles=list(self._roles))
+        self._announce_start()
         self._stopping.wait()
 
         began_at = time.monotonic()
@@ -103,6 +106,14 @@ class RoleGroup:
         _stop_roles([role for role in roles if not role.stops_last], deadline=began_at + FIRST_STAGE_SHARE * grace_s)
         _stop_roles(roles, deadline=began_at + grace_s)
         return len(self._finished) == len(roles)
+
+    def _announce_start(self) -> None:
+        """Notify systemd unless a role fails first. A role that waits for a dependency does not fail the start."""
+        deadline = time.monotonic() + READY_WAIT_S
+        while not self._stopping.wait(0.05):
+            if self.is_ready() or time.monotonic() > deadline:
+                notify_ready()
+                return
 
     def _run_role(self, name: str, process: BackgroundProcess) -> None:
         THREAD_ROLES[threading.current_thread()] = name

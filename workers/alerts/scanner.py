@@ -1,7 +1,6 @@
 """Run the `orderwright doctor` health checks and a disk space check to find problems that need an alert."""
 
-import shutil
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,17 +9,17 @@ from typing import NamedTuple
 from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.logs import printable
 from orderwright.application.doctor import Checks, examine, shop_code
+from orderwright.application.doctor.disk_space import check_disks
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.shops import shop_status
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.alerts.throttling import Alert
 
-MIN_FREE_FRACTION = 0.1
-SUFFICIENT_FREE_BYTES = 10 * 1024**3
-"""This much free space never raises an alert, however large the disk is."""
 ALERTING_WARNINGS = frozenset(
     {
         *(check.check_id for check in attention_health_findings.CHECKS_BY_KIND.values()),
+        "backup stream",
+        "base backup",
         "dead messages",
         "late parcels",
         "oldest run",
@@ -70,31 +69,6 @@ class HealthScanner:
         directories = filter(None, (self._data_dir, self._database_dir))
         alerts = select_alerts([*findings, *check_disks(directories)])
         return ScanResult(alerts=alerts, complete=all_checks_ran(findings))
-
-
-def check_disks(directories: Iterable[Path]) -> Iterator[Finding]:
-    """Yield one finding per disk, named after the first of the directories on it.
-
-    A full disk stops PostgreSQL and therefore all order processing.
-    """
-    devices = set()
-    for directory in directories:
-        try:
-            device, usage = directory.stat().st_dev, shutil.disk_usage(directory)
-        except OSError:  # missing or not accessible
-            continue
-        if device not in devices:
-            devices.add(device)
-            yield check_free_space(directory, total=usage.total, free=usage.free)
-
-
-def check_free_space(directory: Path, *, total: int, free: int) -> Finding:
-    """Evaluate one disk. `free` is the number of bytes available to non-root users."""
-    why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
-    if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):
-        return Finding.ok(f"disk of {directory}", why)
-    fix = f"df --human-readable {directory}; then free up space or enlarge the disk"
-    return Finding.fail(f"disk of {directory}", why, fix=fix)
 
 
 def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:

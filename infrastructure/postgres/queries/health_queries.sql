@@ -81,6 +81,12 @@ LEFT JOIN (
     WHERE a.xact_start IS NOT NULL AND a.backend_type = 'client backend' AND a.pid <> pg_backend_pid()
     ORDER BY a.xact_start LIMIT 1) AS a ON true
 
+-- name: backup_stream
+-- The cluster's name in Debian's units, and the bytes that the backup lacks, or NULL if no receiver is connected.
+SELECT replace(current_setting('cluster_name'), '/', '-'),
+    (SELECT (pg_current_wal_flush_lsn() - s.restart_lsn)::bigint FROM pg_replication_slots s
+     WHERE s.slot_name = 'pg_receivewal_service' AND s.active)
+
 -- name: pgmq
 SELECT m.name FROM orderwright_migrations m WHERE m.version = 0
 

@@ -1,7 +1,8 @@
 """Fake `systemctl` for systems without systemd: reads unit files and drop-ins and runs their commands.
 
 It supports what the product's and PostgreSQL's units use: templates, users, directories, environment variables,
-`Wants=`, `PartOf=` and `OnFailure=`. It has no automatic restarts and no sandboxing. Unsupported commands fail.
+`Wants=`, `PartOf=`, `OnFailure=` and `OnSuccess=`. It has no automatic restarts, readiness notification or sandboxing.
+Unsupported commands fail.
 """
 
 import os
@@ -21,7 +22,7 @@ STOP_TIMEOUT_S = 60.0
 
 
 class Unit:
-    """A systemd unit, with a list of values for each `Section.Key`. `found` is false if it has no unit file."""
+    """A systemd unit, with a list of values for each `Section.Key`. `file` is None if it has no unit file."""
 
     def __init__(self, name: str) -> None:
         self.name = name if "." in name else f"{name}.service"
@@ -34,7 +35,7 @@ class Unit:
             for directory in reversed(UNITS)
             if (directory / file_name).is_file()
         ]
-        self.found = bool(unit_files)
+        self.file = next(iter(unit_files), None)
         self._settings: dict[str, list[str]] = defaultdict(list)
         for file in [*unit_files[:1], *(part for file_name in names for part in drop_ins(file_name))]:
             self._read(file)
@@ -72,16 +73,18 @@ def drop_ins(name: str) -> list[Path]:
 
 
 def start(unit: Unit) -> bool:
-    if not unit.found:
+    if unit.file is None:
         sys.exit(f"systemctl: there is no unit {unit.name}")
     if unit.kind != "service":
         mark_active(unit, 0)
         return start_all(unit.words("Unit.Wants"))
-    if is_active(unit):
+    if is_active(unit) or not all(map(os.path.exists, unit.all("Unit.ConditionPathExists"))):
         return True
     succeeded = all(run(unit, command) == 0 for key in ("ExecStartPre", "ExecStart") for command in commands(unit, key))
-    if not succeeded:
-        start_all(unit.words("Unit.OnFailure"))
+    if unit.value_of("Service.Type") == "oneshot":
+        for command in commands(unit, "ExecStopPost"):
+            run(unit, command, SERVICE_RESULT="success" if succeeded else "exit-code")
+    start_all(unit.words("Unit.OnSuccess" if succeeded else "Unit.OnFailure"))
     return succeeded
 
 
@@ -99,7 +102,8 @@ def stop(unit: Unit) -> None:
     file = RUNNING / unit.name
     pid = int(file.read_text()) if file.exists() else 0
     if pid and is_alive(pid):
-        os.kill(pid, signal.Signals[unit.value_of("Service.KillSignal", "SIGTERM")])
+        kill = os.kill if unit.value_of("Service.KillMode") == "mixed" else os.killpg
+        kill(pid, signal.Signals[unit.value_of("Service.KillSignal", "SIGTERM")])
         deadline = time.monotonic() + STOP_TIMEOUT_S
         while is_alive(pid):
             if time.monotonic() > deadline:
@@ -112,12 +116,14 @@ def commands(unit: Unit, key: str) -> list[str]:
     return unit.all(f"Service.{key}")
 
 
-def run(unit: Unit, command: str) -> int:
+def run(unit: Unit, command: str, **variables: str) -> int:
     """Run a command to completion, or in the background if it is the main process of a simple service."""
     program = command.lstrip("-+")
     prefixes = command[: len(command) - len(program)]
-    environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
+    environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", **variables}
     environment |= dict(pair.split("=", 1) for pair in unit.words("Service.Environment"))
+    for file in unit.all("Service.EnvironmentFile"):
+        environment |= dict(line.split("=", 1) for line in Path(file).read_text().splitlines())
     words = [environment[word[1:]] if word.startswith("$") else word for word in shlex.split(program)]
     user = pwd.getpwnam("root" if "+" in prefixes else unit.value_of("Service.User", "root"))
     make_directories(unit, user)
@@ -178,9 +184,21 @@ def restart(unit: Unit) -> None:
     start_all([unit.name, *parts])
 
 
+def set_enabled(unit: Unit, *, enabled: bool) -> None:
+    for parent in unit.words("Install.WantedBy"):
+        link = UNITS[-1] / f"{parent}.wants" / unit.name
+        link.unlink(missing_ok=True)
+        if enabled:
+            link.parent.mkdir(exist_ok=True)
+            link.symlink_to(unit.file)
+
+
 def main(arguments: list[str]) -> int:
     """Run a systemctl command and return its exit code."""
     verb, *names = [word for word in arguments if not word.startswith("--")]
+    if verb in {"enable", "disable"}:
+        for name in names:
+            set_enabled(Unit(name), enabled=verb == "enable")
     match verb:
         case "daemon-reload":
             return 0

@@ -3,6 +3,7 @@
 import json
 import re
 import sys
+import sysconfig
 from pathlib import Path
 
 from tests.kit.docs.page import Page
@@ -17,6 +18,8 @@ MONITORING = Page("docs/operations/monitoring.md")
 PROCESSES = Page("docs/operations/processes.md")
 UPGRADE_GUIDE = Page("docs/operations/upgrade.md")
 PROGRAM = "/opt/orderwright/current/bin/orderwright"
+RELEASE = "/opt/orderwright/now"
+ALARM_SCRIPT = '#!/bin/sh\necho "$1" >>/tmp/alarms\n'
 GATEWAY = "http://127.0.0.1:8077"
 ORDERWRIGHT = "sudo -u orderwright orderwright"
 PROVIDER_URLS = "/run/provider-urls"
@@ -36,16 +39,21 @@ def prepare(sandbox: Sandbox) -> str:
 
     The release is this test environment, and the host names resolve to 127.0.0.1.
     """
-    for name in ("apt", "git", "journalctl"):
-        sandbox.write(f"/usr/local/bin/{name}", "#!/bin/sh\n")
+    sandbox.write("/usr/local/bin/apt", "#!/bin/sh\n")
+    sandbox.write("/usr/local/bin/git", "#!/bin/sh\necho now\n")
+    sandbox.write("/usr/local/bin/journalctl", '#!/bin/sh\ntail "/run/log-$2"\n')
     sandbox.write("/tmp/alarms", "")
-    sandbox.write("/usr/local/bin/mail", '#!/bin/sh\necho "${2%% *}" >>/tmp/alarms\n')
-    source = "/opt/orderwright/source/deploy"
-    sandbox.run_script(f"mkdir -p /opt/orderwright/source /opt/orderwright/now/bin && cp -r {ROOT}/deploy {source}")
-    sandbox.write(f"{source}/release.sh", "#!/bin/sh\necho /opt/orderwright/now\n")
     sandbox.write(PROVIDER_URLS, "")
-    program = Path(sys.executable).with_name("orderwright")
-    sandbox.write("/opt/orderwright/now/bin/orderwright", f'#!/bin/sh\n. {PROVIDER_URLS}\nexec {program} "$@"\n')
+    sandbox.run_script(f"""
+        mkdir -p /opt/orderwright/source
+        cp -r {ROOT}/deploy /opt/orderwright/source
+        {sys.executable} -m venv --without-pip {RELEASE}
+        touch {RELEASE}/complete
+        cd {RELEASE}/lib/*/site-packages
+        echo 'import site; site.addsitedir("{sysconfig.get_path("purelib")}")' >environment.pth
+    """)
+    program = f"{RELEASE}/bin/python {Path(sys.executable).with_name('orderwright')}"
+    sandbox.write(f"{RELEASE}/bin/orderwright", f'#!/bin/sh\n. {PROVIDER_URLS}\nexec {program} "$@"\n')
     sandbox.write("/etc/caddy/Caddyfile", LOCAL_CADDY + sandbox.run_script("cat /etc/caddy/Caddyfile"))
     sandbox.write("/root/.curlrc", f"cacert = {CERTIFICATE_AUTHORITY}\n")
     version = sandbox.run_script("ls /usr/lib/postgresql | sort -n | tail -n 1").strip()
@@ -59,6 +67,24 @@ def prepare(sandbox: Sandbox) -> str:
         sudo -u postgres psql -c "ALTER SYSTEM SET checkpoint_completion_target = 0"
     """)
     return version
+
+
+def install_units(sandbox: Sandbox) -> str:
+    """Install the units and their scripts, but no schema or settings. Return the PostgreSQL version."""
+    version = prepare(sandbox)
+    sandbox.run_script("""
+        ln -s "$(/opt/orderwright/source/deploy/release.sh)" /opt/orderwright/current
+        cp -r /opt/orderwright/source/deploy/systemd/. /etc/systemd/system
+        useradd --system orderwright
+        mkdir -p /etc/orderwright/code
+    """)
+    return version
+
+
+def copy_off_site(sandbox: Sandbox) -> None:
+    """Set up the off-site copy, with the directory /srv as its destination."""
+    [commands] = BACKUP_GUIDE.shell_blocks_under("Off-site copy")
+    sandbox.run_script(commands.replace("YOUR-BACKUP-HOST:orderwright/", "/srv/"))
 
 
 def start_fake_providers(sandbox: Sandbox) -> None:
@@ -80,6 +106,7 @@ def install_separate_processes(sandbox: Sandbox) -> str:
     run_section(sandbox, "Install", version)
     [settings] = GUIDE.shell_blocks_under("Settings")
     sandbox.run_script(settings.replace("orderwright init", f"orderwright init --gateway-url {GATEWAY}"))
+    sandbox.write("/etc/orderwright/alarm", ALARM_SCRIPT)
     run_section(sandbox, "Alerts for failed units", version, MONITORING)
     [start] = GUIDE.shell_blocks_under("Start")
     sandbox.run_script(for_version(start.partition(ORDERWRIGHT)[0], version))
@@ -129,7 +156,7 @@ def destroy(sandbox: Sandbox, version: str) -> None:
     """Simulate a power failure with disk loss: kill PostgreSQL and the WAL receiver, and delete the data."""
     data = f"/var/lib/postgresql/{version}/main"
     sandbox.run_script(
-        f"kill -9 $(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -rf {data}/base"
+        f"kill -9 -- -$(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -rf {data}/base"
     )
 
 

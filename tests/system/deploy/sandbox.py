@@ -15,7 +15,17 @@ from typing import Self
 from tests.kit.paths import ROOT
 
 FAKE_SYSTEMCTL = Path(__file__).parent / "fake_systemctl.py"
-REQUIRED_PROGRAMS = ("setpriv", "unshare", "nsenter", "ip", "runuser", "pg_backupcluster", "systemd-analyze", "caddy")
+REQUIRED_PROGRAMS = (
+    "setpriv",
+    "unshare",
+    "nsenter",
+    "ip",
+    "runuser",
+    "pg_backupcluster",
+    "systemd-analyze",
+    "caddy",
+    "rsync",
+)
 NAMESPACES = (
     *("setpriv", "--pdeathsig=KILL"),  # the sandbox exits with its parent
     *("unshare", "--mount", "--pid", "--net", "--ipc", "--fork", "--kill-child"),
@@ -51,7 +61,7 @@ def unavailable_reason() -> str:
         return "the sandbox requires root"
     missing = [name for name in REQUIRED_PROGRAMS if shutil.which(name, path=PATH) is None]
     if missing:
-        return f"not installed: {', '.join(missing)} (Debian: apt install caddy postgresql systemd)"
+        return f"not installed: {', '.join(missing)} (Debian: apt install caddy postgresql rsync systemd)"
     probe = [*NAMESPACES, "mount", "-t", "tmpfs", "tmpfs", "/mnt"]
     if subprocess.run(probe, capture_output=True, check=False, timeout=10).returncode != 0:
         return "this system does not allow namespaces or mounts inside them"

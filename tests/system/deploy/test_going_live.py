@@ -21,6 +21,7 @@ from tests.system.deploy.one_server import (
     GUIDE,
     ORDERWRIGHT,
     UPGRADE_GUIDE,
+    copy_off_site,
     destroy,
     for_version,
     is_streamed,
@@ -78,6 +79,7 @@ def test_a_new_server_ships_its_first_order(tmp_path):
         assert [row for row in findings.values() if row["state"] != "ok"] == []
         assert findings["payment service"]["why"] == "stripe test mode, simulated on this host"
         assert findings["simulated services"]["why"] == "payment"
+        assert {"backup stream", "base backup", "disk of /var/backups/postgresql"} <= findings.keys()
         assert "test mode" in findings["carrier service"]["why"]
 
         payment = ship_first_order(sandbox)
@@ -87,6 +89,7 @@ def test_a_new_server_ships_its_first_order(tmp_path):
         report = shell(GUIDE.span(f"{ORDERWRIGHT} services check payment"))
         assert report.rstrip().endswith("your checkout must not request it"), "init has turned multicapture off"
         shell(GUIDE.span(f"{ORDERWRIGHT} reconcile"))
+        shell("systemctl start orderwright-reconcile")
         assert shell("curl -sS -o /dev/null -w '%{http_code}' https://orders.shop.example/sign-in") == "404"
         assert written_directories(sandbox) <= {"/var/lib/orderwright"}
         shell(GUIDE.blocks("sh")[0].splitlines()[-1], code=3)
@@ -136,16 +139,21 @@ def go_live(sandbox):
 
 def reinstall(sandbox, version):
     """Keep only the off-site copies, install again, and put them back."""
+    sandbox.write("/etc/orderwright/code/shop_rules.py", "def hold_reason(order):\n    return None\n")
+    sandbox.run_script("""sed -i '1i hold_rule = "shop_rules:hold_reason"' /etc/orderwright/orderwright.toml""")
+    copy_off_site(sandbox)
     sandbox.run_script(f"""
         systemctl stop orderwright.service pg_receivewal@{version}-main postgresql@{version}-main
-        mv /etc/orderwright /var/backups/postgresql /srv
-        rm -r /var/lib/orderwright
+        mv /etc/orderwright/master_key /etc/orderwright/customer_link_keys /root
+        rm -r /etc/orderwright /etc/default/orderwright-offsite /var/backups/postgresql /var/lib/orderwright*
         pg_dropcluster {version} main
         pg_createcluster {version} main --port 5432 -- --no-sync
         systemctl start postgresql@{version}-main
     """)
     run_section(sandbox, "Install", version)
-    sandbox.run_script("install --group orderwright --mode 640 /srv/orderwright/* /etc/orderwright")
+    sandbox.run_script(
+        "cp -r /srv/orderwright /etc && install --mode 640 /root/{master_key,customer_link_keys} /etc/orderwright"
+    )
     sandbox.run_script(f"cp -r /srv/postgresql /var/backups && {BACKUP_GUIDE.span('sudo chown')}")
 
 

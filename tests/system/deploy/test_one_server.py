@@ -40,7 +40,7 @@ def test_every_unit_runs_an_existing_command() -> None:
 
 def test_the_unit_for_one_process_has_the_restrictions_of_the_separate_units() -> None:
     def service_section(name: str) -> str:
-        return (UNITS / name).read_text().partition("[Service]")[2].partition("[Install]")[0]
+        return (UNITS / name).read_text().split("\nUser=")[1].partition("[Install]")[0]
 
     assert service_section("orderwright.service") == service_section("orderwright@.service").replace("%i", "run")
 
@@ -53,7 +53,7 @@ def test_server_with_separate_processes_survives_database_loss(tmp_path: Path) -
     """Take a backup, submit orders, destroy the database, and verify that the restore recovers every order."""
     with Sandbox(tmp_path) as sandbox:
         version = install_separate_processes(sandbox)
-        units = "$(ls -d /etc/systemd/system/orderwright* | grep -v '[.]d$') orderwright@api.service"
+        units = "$(ls -d /etc/systemd/system/orderwright* | grep -vE '[.](d|wants)$') orderwright@api.service"
         assert sandbox.run_script(f"systemd-analyze verify --man=no {units} orderwright@metrics.service 2>&1") == ""
         assert sent_alerts(sandbox) == ["test"]
 

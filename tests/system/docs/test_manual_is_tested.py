@@ -60,6 +60,7 @@ TESTED = {
         11,
         "system/postgres/test_backup.py",
         "system/postgres/test_backup_guide.py",
+        "system/deploy/test_backups.py",
         "system/deploy/test_one_server.py",
         "system/docs/test_rehearsals.py",
     ),
@@ -75,7 +76,7 @@ TESTED = {
         "system/deploy/test_compose_shop.py",
         "system/deploy/test_one_process_compose.py",
     ),
-    "docs/operations/monitoring.md": (1, "system/deploy/test_one_server.py"),
+    "docs/operations/monitoring.md": (1, "system/deploy/test_failed_units.py"),
     "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py", "system/docs/test_rehearsals.py"),
     "docs/operations/processes.md": (
         4,
@@ -94,7 +95,7 @@ TESTED = {
     "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
     "docs/operations/scaling.md": (4, "system/docs/test_projections.py", "system/docs/test_settings.py"),
     "docs/operations/upgrade.md": (
-        5,
+        7,
         "system/upgrade/test_older_dumps.py",
         "system/deploy/test_one_server.py",
         "system/docs/test_one_server_operations.py",
@@ -114,9 +115,6 @@ NOT_RUN = {
         "python3 -m venv": "needs a package index; tests/system/installed installs the wheel",
     },
     "docs/how-to/http-api.md": {"proxy_pass": "needs nginx, which the tests do not install"},
-    "docs/operations/backup.md": {
-        "sudo rsync": "needs a second host",
-    },
     "docs/operations/cluster.md": {
         "pip install 'patroni": "needs a package index, like the apt and venv commands before it",
     },

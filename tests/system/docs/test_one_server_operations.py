@@ -14,6 +14,7 @@ from tests.system.deploy.one_server import (
     await_closed_orders,
     install_separate_processes,
     is_streamed,
+    run_section,
     submit,
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
@@ -66,14 +67,15 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         [upgrade] = UPGRADE.shell_blocks_under("Upgrade one server")
         rolling = upgrade.replace('sudo systemctl stop "$unit"\n', "")  # as described for several servers
         rolling = rolling.replace("unit=orderwright.service", "unit=orderwright.target")
-        shell(rolling.replace('sudo systemctl start "$unit"', UPGRADE.span("sudo systemctl restart")))
+        shell(rolling.replace('sudo systemctl start "$unit"', UPGRADE.span('sudo systemctl restart "')))
         shell(MONITORING.span("systemctl enable"))
         await_response("http://127.0.0.1:9460/metrics", "orderwright_database_up 1")
         await_response("http://127.0.0.1:9461/metrics", "orderwright_heartbeat_age_seconds")
 
-        diagnose, reset_archive = RUNBOOK.shell_blocks_under("Incidents on a single server")
+        run_section(sandbox, "Enable the new units", version, UPGRADE)
+        [diagnose] = RUNBOOK.shell_blocks_under("Incidents on a single server")
         shell(diagnose.splitlines()[0])  # the other lines need a running systemd
-        shell(reset_archive.replace("15-main", f"{version}-main"))
+        run_section(sandbox, "Backups", version, RUNBOOK)
         submit(sandbox, range(2, 4))
         await_closed_orders(sandbox, 4)
         await_that(lambda: is_streamed(sandbox), within_s=30)
@@ -85,3 +87,7 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         )
         shell(PROCESSES.console_commands()[0])
         await_that(lambda: shell("ls /run/orderwright/watch"), lambda: shell("cat /run/log-*watch*"), within_s=60)
+
+        run_section(sandbox, "Switch to one process", version, UPGRADE)
+        await_response("http://127.0.0.1:8080/api/v1/openapi.json", "openapi")
+        assert "orderwright@" not in shell("ls /run/units")

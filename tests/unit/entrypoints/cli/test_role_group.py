@@ -1,6 +1,8 @@
 """The roles of one process stop in two stages within `grace_s`, and the end of one role ends all."""
 
-from threading import Event
+import socket
+from tempfile import TemporaryDirectory
+from threading import Event, Thread
 
 import pytest
 
@@ -80,3 +82,32 @@ def test_the_process_is_ready_only_while_every_role_is(roles):
     relay.beat(reached=True)
     roles.stop()
     assert not roles.is_ready()
+
+
+@pytest.fixture
+def systemd(monkeypatch):
+    """The socket on which systemd receives notifications."""
+    with TemporaryDirectory() as directory, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listener:
+        listener.bind(f"{directory}/notify")
+        listener.settimeout(30)
+        monkeypatch.setenv("NOTIFY_SOCKET", listener.getsockname())
+        yield listener
+
+
+@pytest.mark.parametrize(("reached", "wait_s"), [(True, 600), (False, 0)])
+def test_systemd_is_notified_once_the_roles_are_ready_or_keep_running(roles, systemd, monkeypatch, reached, wait_s):
+    monkeypatch.setattr("orderwright.entrypoints.cli.role_group.READY_WAIT_S", wait_s)
+    roles.add("worker", lambda heartbeat: heartbeat.beat(reached=reached) or Role())
+    thread = Thread(target=roles.run, daemon=True)
+    thread.start()
+    assert systemd.recv(100) == b"READY=1"
+    roles.stop()
+    thread.join()
+
+
+def test_systemd_is_not_notified_if_a_role_fails_at_the_start(roles, systemd):
+    roles.add("worker", lambda _heartbeat: Role(result=KeyError("bug"), may_end=already_set()))
+    roles.run()
+    systemd.settimeout(0)
+    with pytest.raises(BlockingIOError):
+        systemd.recv(100)

@@ -3,10 +3,11 @@
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from orderwright.application.doctor.disk_space import check_disks, check_free_space
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.workers.alerts.email_rendering import render_email
-from orderwright.workers.alerts.scanner import all_checks_ran, check_disks, check_free_space, select_alerts
+from orderwright.workers.alerts.scanner import all_checks_ran, select_alerts
 from orderwright.workers.alerts.throttling import Alert, AlertEmail, AlertState, TrackedAlert
 
 GB = 1024**3

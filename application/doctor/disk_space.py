@@ -1,0 +1,36 @@
+"""The health check for free disk space."""
+
+import shutil
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from orderwright.application.doctor.findings import Finding
+
+MIN_FREE_FRACTION = 0.1
+SUFFICIENT_FREE_BYTES = 10 * 1024**3
+"""This much free space never raises an alert, however large the disk is."""
+
+
+def check_disks(directories: Iterable[Path]) -> Iterator[Finding]:
+    """Yield one finding per disk, named after the first of the directories on it.
+
+    A full disk stops PostgreSQL and therefore all order processing.
+    """
+    devices = set()
+    for directory in directories:
+        try:
+            device, usage = directory.stat().st_dev, shutil.disk_usage(directory)
+        except OSError:  # missing or not accessible
+            continue
+        if device not in devices:
+            devices.add(device)
+            yield check_free_space(directory, total=usage.total, free=usage.free)
+
+
+def check_free_space(directory: Path, *, total: int, free: int) -> Finding:
+    """Evaluate one disk. `free` is the number of bytes available to non-root users."""
+    why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
+    if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):
+        return Finding.ok(f"disk of {directory}", why)
+    fix = f"df --human-readable {directory}; then free up space or enlarge the disk"
+    return Finding.fail(f"disk of {directory}", why, fix=fix)

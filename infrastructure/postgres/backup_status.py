@@ -1,0 +1,42 @@
+"""Read the state of the backup that the units in `deploy/systemd` maintain on a single server."""
+
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+
+from orderwright.application.ports.health_queries import BackupStatus
+from orderwright.infrastructure.postgres.database import open_session
+from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.tls_warning import is_local_host
+
+_UNITS = Path("/etc/systemd/system")
+_BACKUPS = Path("/var/backups/postgresql")
+_STAMPS = Path("/var/lib/orderwright-backup")
+_SQL = load("health_queries")
+
+
+def read_backup_status(dsn: str) -> BackupStatus | None:
+    """Return None unless Orderwright's backup units are installed on this host and enabled for this database."""
+    if not os.access(_UNITS / "pg_receivewal@.service.d/orderwright.conf", os.F_OK):
+        return None
+    with open_session(dsn, application="orderwright doctor") as connection:
+        if not is_local_host(connection.info.host):
+            return None
+        [(cluster, lag_bytes)] = connection.execute(_SQL["backup_stream"]).fetchall()
+    enabled = _UNITS / f"postgresql@{cluster}.service.wants"
+    is_stream_enabled = (enabled / f"pg_receivewal@{cluster}.service").is_symlink()
+    is_timer_enabled = (enabled / f"pg_basebackup@{cluster}.timer").is_symlink()
+    if not is_stream_enabled and not is_timer_enabled:
+        return None
+    try:
+        backed_up_at = datetime.fromtimestamp((_STAMPS / cluster).stat().st_mtime, UTC)
+    except FileNotFoundError:
+        backed_up_at = None
+    return BackupStatus(
+        cluster=cluster,
+        directory=_BACKUPS,
+        is_stream_enabled=is_stream_enabled,
+        is_timer_enabled=is_timer_enabled,
+        lag_bytes=lag_bytes,
+        backed_up_at=backed_up_at,
+    )
