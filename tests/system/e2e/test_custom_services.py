@@ -102,8 +102,9 @@ def is_listening(port: int) -> bool:
 def test_example_warehouse_conforms_and_requires_its_token(program: Program) -> None:
     with warehouse(program, "test") as url:
         assert conformance_issues(program, "warehouse", url, ORDERWRIGHT_SERVICE_TOKEN=TOKEN) == {}
-        with pytest.raises(HTTPError, match="401"):
+        with pytest.raises(HTTPError, match="401") as rejected:
             request_json(f"{url}/slips", token="somebody else's")
+        rejected.value.close()
         unauthorized = program.call("services", "check", "warehouse", url, ORDERWRIGHT_SERVICE_TOKEN="another one")
         assert (unauthorized.code, unauthorized.out) == (3, "")
         assert "rejected the token" in unauthorized.err

@@ -175,8 +175,9 @@ def test_refund_is_pending_while_the_balance_is_low(client, stripe_account):
 def test_unpaid_checkout_is_cancelled_by_expiring_its_session(client, stripe_account):
     item = {"price_data": {"currency": "eur", "unit_amount": 500}}
     session = client.v1.checkout.sessions.create({"mode": "payment", "line_items": [item]})
-    with pytest.raises(HTTPError, match="402"):
+    with pytest.raises(HTTPError, match="402") as rejected:
         stripe_account.complete_customer_action(session.id, "pm_card_visa_chargeDeclined")
+    rejected.value.close()
     payment = client.v1.checkout.sessions.retrieve(session.id).payment_intent
     with pytest.raises(stripe.InvalidRequestError, match="Expire the session"):
         client.v1.payment_intents.cancel(payment)
