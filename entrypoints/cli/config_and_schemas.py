@@ -1,5 +1,6 @@
 """`orderwright config` and `orderwright schemas`: print the configuration and export JSON Schemas."""
 
+import re
 from pathlib import Path
 from typing import Annotated
 
@@ -22,6 +23,8 @@ def show(
 
     settings, origins = cli.loaded
     values = settings.model_dump(mode="json")
+    # Some providers, such as Postmark, use the same token as the user name and the password.
+    values["mail_service"] = re.sub(r"(?<=://).+@", "**********@", settings.mail_service)
     if cli.output_format != "table":
         values, origins = with_aliases(values), with_aliases(origins)
     if cli.output_format != "table" and not origin:

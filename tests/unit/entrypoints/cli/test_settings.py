@@ -30,6 +30,11 @@ def test_secrets_are_masked(program: Program, form: str) -> None:
     assert "hunter2" not in program.call("config", "show", "--output", form).out
 
 
+def test_the_smtp_user_is_masked(program: Program, tmp_path) -> None:
+    (tmp_path / "orderwright.toml").write_text('mail_service = "smtps://server-token@smtp.example:465"')
+    assert '"smtps://**********@smtp.example:465"' in program.call("config", "show", "--output", "json").out
+
+
 @pytest.mark.parametrize(
     ("file", "hint"),
     [
