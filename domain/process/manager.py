@@ -12,6 +12,7 @@ from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps.progress import awaits_signal
 from orderwright.domain.process.payments.expiry import warning_timer
+from orderwright.domain.process.payments.timing import picking_sync
 from orderwright.domain.process.scheduling import desired_jobs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
@@ -52,7 +53,8 @@ def is_stuck(view: OrderView, policy: Policy) -> bool:
     """
     if view.order.placed is None or view.order.closed or view.order.holds or awaits_signal(view):
         return False
-    keys = {job.key for job in react(view, policy)} - {warning_timer(view)}  # a warning does not advance the order
+    checks = {warning_timer(view), picking_sync(view)}  # they do not advance the order
+    keys = {job.key for job in react(view, policy)} - checks
     return all(_local_key(key) in view.process.discarded for key in keys)
 
 

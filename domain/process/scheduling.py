@@ -98,6 +98,8 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
         return frozenset([_sync_job(view), *(job for job in jobs if not _waits_for_sync(view, job.key))])
     if _is_checkout_read_delayed(view, policy):
         return jobs | {_sync_job(view)}
+    if policy.sync_payments:
+        jobs = jobs.union(_sync_while_picking(view))
     if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
         return jobs | {_sync_job(view, due=payment.synced_at + PENDING_REFUND_RECHECK)}
     return jobs
@@ -127,6 +129,15 @@ def _is_checkout_read_delayed(view: OrderView, policy: Policy) -> bool:
         return False
     is_delayed = bool(order.holds) or (progress.blocks(view, "authorize") and progress.awaits_signal(view))
     return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)  # the customer paid at checkout
+
+
+def _sync_while_picking(view: OrderView) -> Iterator[DesiredJob]:
+    """Picking can take days, so check the payment at intervals, in case the provider does not report a change."""
+    starts = [parcel.picking_since for parcel in view.fulfillments.values() if parcel.picking and parcel.picking_since]
+    if starts and view.payment.references():
+        since = min(starts)
+        checked_at = max(since, view.payment.synced_at or since)
+        yield DesiredJob(timing.picking_sync(view), checked_at + LIST_RECHECK)
 
 
 def _waits_for_sync(view: OrderView, key: JobKey) -> bool:

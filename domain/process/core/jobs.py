@@ -18,6 +18,8 @@ SURPLUS = 1
 """The `part` of `cancel` jobs that cancel the plans for units which have left in another parcel."""
 EDIT = 2
 """The `part` of `cancel` jobs that apply or refuse an edit."""
+WHILE_PICKING = 1
+"""The `part` of the `sync` job that repeats while a parcel is being picked. It stores only changes."""
 LIST_RECHECK = timedelta(hours=1)
 """How often a parcel on a pick list checks that its authorization is still valid."""
 

@@ -54,7 +54,7 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
     if is_outdated or not isinstance(response, outside.PaymentStates):
         return result
     refusal = _refuse_used_payment(after(view, result.changes), response.states, context)
-    return StepResult(changes=result.changes + refusal)
+    return StepResult(changes=result.changes + refusal, again_after=result.again_after)
 
 
 def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:

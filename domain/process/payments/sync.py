@@ -19,7 +19,14 @@ from orderwright.domain.payment.provider_comparison import differences, expiry_e
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.payment.surcharge import capture_without_call
 from orderwright.domain.process.core.context import Changes, Context, StepResult, on_order, on_payment
-from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, REFUND_APPROVAL, JobKey, Step
+from orderwright.domain.process.core.jobs import (
+    AUTHORIZATION,
+    LIST_RECHECK,
+    REFUND_APPROVAL,
+    WHILE_PICKING,
+    JobKey,
+    Step,
+)
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import is_open, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
@@ -59,7 +66,11 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
             f"the payment provider has no payment {current} for this order: check the account and its mode "
             "(test or live)"
         )
-    return StepResult(changes=compare(view, response.states, context.now))
+    changes = compare(view, response.states, context.now)
+    unchanged = payments.PaymentSynced(unused=view.payment.unused, at=context.now)
+    if key.part == WHILE_PICKING and [event for _, events in changes for event in events] == [unchanged]:
+        return StepResult(again_after=LIST_RECHECK)
+    return StepResult(changes=changes)
 
 
 def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
@@ -84,9 +95,6 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
         return None  # a job that `is_open` has already started its external call
     if not (_references(view, context) or _encrypted_tokens(view, context.policy)):
         return None
-    if key.step is Step.SHIP:
-        # Unlike the other jobs, this one stays scheduled during a sync, so it must say when it continues.
-        return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
     # The job starts again after the sync, and recognizes its own request by this stored text. A new hold changes the
     # text, because the payment may have changed during the hold.
     holds = view.order.holds_placed
@@ -169,10 +177,6 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.ALLOCATE:  # the first allocation delivers the digital lines
             has_digital = any(line.digital for line in view.placed.lines)
             return not order.plans and has_digital and _has_waited(view, context)
-        case Step.SHIP:  # picking can take days, so check the payment at intervals
-            since = view.fulfillments[key.part].picking_since or context.now
-            checked_at = max(since, payment.synced_at or since)
-            return not payment.sync_requested and context.now - checked_at >= LIST_RECHECK
         case Step.AUTHORIZE:  # the customer may have paid since an earlier attempt, or with an earlier token
             return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
         case Step.EXPIRE:  # the customer may have paid since the decline, and then the order must not be cancelled

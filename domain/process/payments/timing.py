@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from orderwright.domain.order import HoldReason
+from orderwright.domain.process.core.jobs import WHILE_PICKING, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.payments.balance import balance
@@ -110,3 +111,8 @@ def awaits_capture(view: OrderView) -> bool:
 def sync_ordinal(view: OrderView) -> int:
     """Return the ordinal of the current sync job, which changes with every payment event."""
     return view.versions.get(payment_stream(view.order_id), 0)
+
+
+def picking_sync(view: OrderView) -> JobKey:
+    """Return the key of the sync job that repeats while a parcel is being picked."""
+    return JobKey(view.order_id, Step.SYNC, WHILE_PICKING, sync_ordinal(view))

@@ -316,7 +316,7 @@ DEPENDENCY: Mapping[Step, str] = {
 
 _CUSTOM_STEP_VERBS = {Step.CUSTOM: "run", Step.UNDO: "undo", Step.EXPIRE: "time out"}
 _PART_SUBJECTS = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}  # otherwise `JobKey.part` numbers a parcel
-_STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID}  # their `part` selects a kind of job; see `jobs.py`
+_STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID, Step.SYNC}  # their `part` selects a kind of job
 
 
 def is_payment(step: Step) -> bool:

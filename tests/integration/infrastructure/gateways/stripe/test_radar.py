@@ -72,6 +72,17 @@ def test_a_late_review_takes_the_parcel_off_the_pick_list_even_without_an_event(
     assert (holds(shop), shop.picking()) == (["fraud-review"], [])
 
 
+def test_the_hourly_check_of_a_parcel_on_the_pick_list_stores_only_changes(shop):
+    payment = shop.submit(shop.paid())
+    events = shop.event_types("o1")
+    for _ in range(24):
+        shop.wait(minutes=61)
+    assert shop.event_types("o1") == events
+    shop.account.flag(payment)
+    shop.wait(minutes=61)
+    assert holds(shop) == ["fraud-review"]
+
+
 def test_an_approval_leaves_other_holds_in_place(shop):
     shop.submit(shop.paid(card=REVIEWED))
     shop.do(HoldOrder, reason=HoldReason.PAYMENT_REVIEW)
