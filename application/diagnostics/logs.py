@@ -3,11 +3,14 @@
 Output is formatted text on a terminal and JSON lines otherwise. Only allowlisted field names are logged, which keeps
 payloads out of the log. Field values are truncated and escaped, so a value cannot inject a fake log line or a terminal
 escape sequence. Tracebacks omit local variables.
+
+A retry loop logs with `throttle=True`, so that an outage does not flood the log.
 """
 
 import logging
 import sys
-from collections.abc import MutableMapping
+import time
+from collections.abc import Callable, MutableMapping
 from typing import Any, Literal, TextIO
 
 import structlog
@@ -25,13 +28,15 @@ ALLOWED = frozenset(
         "role", "lag_events", "state", "requests", "queues", "calls", "open_connections", "ledger", "seed",
         "dependency", "before", "after", "who", "elapsed_s", "thread", "lost", "lease", "letter",
         "setting", "advice", "file", "changed", "kept", "seen", "found", "why", "service", "hint", "kind", "subject",
-        "shop", "shop_order_id", "action", "detail", "roles",
+        "shop", "shop_order_id", "action", "detail", "roles", "throttle",
     }
 )  # fmt: skip
 ID_KEYS = frozenset({"order_id", "correlation_id"})
 """Log keys that hold encoded IDs, which are decoded for output."""
 VALUE_LIMIT = 1000
 TRACEBACK_LIMIT = 20_000
+THROTTLE_S = 60.0
+THROTTLED_LOGGERS = frozenset({"psycopg.pool"})
 
 
 def configure(
@@ -40,6 +45,7 @@ def configure(
     """Set up logging for this process. `stream` defaults to standard error."""
     out = stream or sys.stderr
     shared: list[Any] = [
+        Throttle(),
         structlog.contextvars.merge_contextvars,
         structlog.processors.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
@@ -64,6 +70,25 @@ def configure(
     root.setLevel(max(logging.WARNING, getattr(logging, level.upper())))
 
 
+class Throttle:
+    """A processor that passes an entry with `throttle=True` once per `THROTTLE_S` for each text, name and reason."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._quiet_until: dict[tuple[str, ...], float] = {}  # replaced, never changed, because any thread can log
+
+    def __call__(self, _: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+        if not entry.pop("throttle", False):
+            return entry
+        now = self._clock()
+        key = tuple(str(entry.get(field)) for field in ("event", "name", "reason"))
+        if now < self._quiet_until.get(key, now):
+            raise structlog.DropEvent
+        unexpired = {other: until for other, until in self._quiet_until.items() if until > now}
+        self._quiet_until = unexpired | {key: now + THROTTLE_S}
+        return entry
+
+
 class _StructlogHandler(logging.Handler):
     """Forward standard library log records to structlog."""
 
@@ -72,7 +97,10 @@ class _StructlogHandler(logging.Handler):
             message = record.getMessage()
         except Exception:  # noqa: BLE001 - a malformed log call must not break the caller
             message = str(record.msg)
-        structlog.get_logger().log(record.levelno, message, logger=record.name, exc_info=record.exc_info)
+        throttle = record.name in THROTTLED_LOGGERS or getattr(record, "throttle", False)
+        structlog.get_logger().log(
+            record.levelno, message, logger=record.name, exc_info=record.exc_info, throttle=throttle
+        )
 
 
 def _add_trace_ids(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:

@@ -281,7 +281,9 @@ class KombuConsumer:
             session.close()
         except Exception as error:  # noqa: BLE001 - reconnect after any error
             # A stored log record must not hold the exception, whose traceback keeps the connection's buffers alive.
-            log.warning("connection to the broker failed: %s: %s", type(error).__name__, str(error))
+            log.warning(
+                "connection to the broker failed: %s: %s", type(error).__name__, str(error), extra={"throttle": True}
+            )
             connection.mark_node_failed()
             session.collect()
         finally:

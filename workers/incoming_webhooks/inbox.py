@@ -121,7 +121,7 @@ class InboxProcessor:
             self._poll_provider()
             processed = self.process_batch()
         except StoreUnavailable as error:
-            log.warning("webhook processing is waiting for the database", reason=error.reason)
+            log.warning("webhook processing is waiting for the database", reason=error.reason, throttle=True)
             self._loop.sleep(self._backoff.next_delay())  # an arriving webhook must not shorten the backoff
             return 0.0
         self._backoff.reset()

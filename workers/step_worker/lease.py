@@ -127,7 +127,7 @@ class WorkerLease:
             reach("before_renew")
             return self._registry.renew(owner, self._lease), requested_at
         except StoreUnavailable as error:
-            log.warning("lease not renewed", reason=error.reason)
+            log.warning("lease not renewed", reason=error.reason, throttle=True)
             return True, self._renewed_at  # presumed held until it expires
         except Exception:  # the renewal thread must survive any error
             log.exception("lease not renewed")

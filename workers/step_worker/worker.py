@@ -212,7 +212,7 @@ class StepWorker:
             except StoreUnavailable as error:
                 pause_s = backoff.next_delay()
                 self._heartbeat.beat(reached=False)
-                log.warning("store unavailable", reason=error.reason, failures=backoff.failures)
+                log.warning("store unavailable", reason=error.reason, failures=backoff.failures, throttle=True)
                 self._stop.wait(pause_s)
         return self._drain()
 

@@ -170,7 +170,27 @@ def test_every_logged_key_is_in_the_allowlist(package: str) -> None:
     ]
     keys = {keyword.arg for call in calls for keyword in call.keywords if keyword.arg}
     assert calls
-    assert keys <= logs.ALLOWED
+    assert keys - {"extra"} <= logs.ALLOWED  # `extra` is a parameter of the standard library's loggers
+
+
+def test_retry_loops_log_each_reason_once_and_other_entries_are_never_dropped() -> None:
+    stream = configured()
+    for failures in range(3):
+        structlog.get_logger().warning("retrying", reason="refused", failures=failures, throttle=True)
+        structlog.get_logger().warning("retrying", reason="read-only", failures=failures, throttle=True)
+        logging.getLogger("psycopg.pool").warning("pool")
+        logging.getLogger("consumer").warning("broker", extra={"throttle": True})
+        structlog.get_logger().warning("sign-in")
+    assert [entry["event"] for entry in entries(stream)] == ["retrying"] * 2 + ["pool", "broker"] + ["sign-in"] * 3
+    assert "throttle" not in stream.getvalue()
+
+
+def test_a_lasting_outage_is_logged_again_after_a_minute() -> None:
+    throttle = logs.Throttle(iter([0.0, 59.0, 60.0]).__next__)
+    throttle(None, "warning", {"event": "retrying", "throttle": True})
+    with pytest.raises(structlog.DropEvent):
+        throttle(None, "warning", {"event": "retrying", "throttle": True})
+    assert throttle(None, "warning", {"event": "retrying", "throttle": True}) == {"event": "retrying"}
 
 
 def _is_log_method(function: ast.expr) -> bool:
