@@ -25,7 +25,11 @@ class RetryBudget:
 
     def record_call(self, dependency: str) -> None:
         """Record a call."""
-        self._calls[dependency][self._slice()] += 1
+        now = self._slice()
+        calls = self._calls[dependency]
+        if now not in calls:
+            _delete_expired(calls, now)
+        calls[now] += 1
 
     def may_retry(self, dependency: str) -> bool:
         """Consume one retry from the budget. Return False if the budget is exhausted."""
@@ -41,7 +45,10 @@ class RetryBudget:
 
 
 def _total_of_last_minute(counts: Counter[int], now: int) -> int:
-    """Delete the counts of earlier slices, and return the sum of the others."""
+    _delete_expired(counts, now)
+    return counts.total()
+
+
+def _delete_expired(counts: Counter[int], now: int) -> None:
     for expired in [number for number in counts if number <= now - SLICES]:
         del counts[expired]
-    return counts.total()

@@ -219,6 +219,15 @@ def test_retry_budget_is_a_fraction_of_calls_plus_a_minimum() -> None:
     assert [budget.may_retry("carrier") for _ in range(3)] == [True, True, False]
 
 
+def test_retry_budget_keeps_only_the_last_minute_even_if_no_job_retries() -> None:
+    clock = Clock()
+    budget = RetryBudget(clock, share=0.1, floor=0)
+    for second in range(3600):
+        clock.now = second
+        budget.record_call("payment")
+    assert budget._calls["payment"].total() == 60
+
+
 def test_retry_budget_recovers_after_a_minute() -> None:
     clock = Clock()
     budget = RetryBudget(clock, share=0.0, floor=1)
