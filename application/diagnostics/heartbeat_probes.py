@@ -1,7 +1,7 @@
 """Liveness and readiness probes based on a heartbeat file.
 
 Container probes run every few seconds, so a probe only reads one file: it opens no connections and imports only the
-standard library. The process's main loop writes the file about once per second. A separate writer thread would keep
+standard library. The process's main loop writes the file every few seconds. A separate writer thread would keep
 updating the file even if the main loop hung.
 
 The file records when the loop last ran and when the process last reached its dependencies, such as the database. Both
@@ -82,20 +82,21 @@ class Heartbeat:
         self._path = directory / f"{role}{SUFFIX}"
         self._path.unlink(missing_ok=True)
         self._limits = f"{live_s:.0f} {ready_s:.0f}"
+        self._write_every_s = max(WRITE_EVERY_S, min(live_s, ready_s) / 5)
         self._connected_at: float | None = None
         self._was_connected = False
         self._draining = False
         self._write_at = float("-inf")
 
     def beat(self, *, reached: bool, at: float | None = None) -> None:
-        """Update the file once per second, or immediately if readiness changed. Ignore errors such as a full disk."""
+        """Update the file if that is due or readiness changed. Ignore errors such as a full disk."""
         now = time.monotonic()
         beat_at = now if at is None else min(at, now)
         reached = reached and not self._draining
         if reached:
             self._connected_at = beat_at
         if now >= self._write_at or reached != self._was_connected:
-            self._write_at, self._was_connected = now + WRITE_EVERY_S, reached
+            self._write_at, self._was_connected = now + self._write_every_s, reached
             self._write(beat_at)
 
     def drain(self) -> None:

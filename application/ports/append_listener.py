@@ -7,16 +7,13 @@ MAX_SLEEP_S = 5.0  # maximum sleep, because a notification can be lost
 
 
 class AppendListener(Protocol):
-    """Receives a notification shortly after any process appends events."""
+    """Receives a notification shortly after any process appends events. The roles of a process share one listener."""
 
     def listen(self, on_append: Callable[[], None]) -> None:
         """Call `on_append` from the listener's thread whenever an idle period ends."""
 
     def can_sleep(self) -> bool:
         """Return True if a caller that finds no work may sleep, because the next append will wake it."""
-
-    def close(self) -> None:
-        """Stop listening."""
 
 
 class NullAppendListener:
@@ -27,6 +24,3 @@ class NullAppendListener:
 
     def can_sleep(self) -> bool:
         return False
-
-    def close(self) -> None:
-        """Do nothing."""

@@ -310,6 +310,9 @@ class JobQueue(LeaseOwnerRegistry, Protocol):
         A returned job is skipped by later calls for a while.
         """
 
+    def seconds_until_due(self) -> float:
+        """Return the seconds until the next wake-up is due, at most 3,600, or 0 while any job is in progress."""
+
     def requeue_orphans(self, *, thorough: bool = False) -> int:
         """Requeue the jobs of dead lease owners and return their number.
 

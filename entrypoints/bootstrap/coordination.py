@@ -48,8 +48,16 @@ if TYPE_CHECKING:
 class Coordination(DatabaseBackedFactory):
     """Factory for leases and etcd status. Its connections close with `exit_stack`."""
 
+    _shared_leases: LeaseManager | None = None
+
+    def share_leases(self, process_type: str) -> None:
+        """Give the roles that are built from now on one lease manager, and so one connection and one renewal."""
+        self._shared_leases = self.leases(process_type)
+
     def leases(self, process_type: str, *, log: "FilteringBoundLogger | None" = None) -> LeaseManager:
-        """Create a lease manager that releases its leases on shutdown."""
+        """Return a lease manager that releases its leases on shutdown. One with its own `log` is never shared."""
+        if self._shared_leases is not None and log is None:
+            return self._shared_leases
         duration = timedelta(seconds=self._settings.lease_s)
         leases = LeaseManager(self._table(), default_name(process_type), duration, log=log or get_logger())
         self._exit_stack.callback(leases.close)
@@ -255,4 +263,4 @@ class BreakerFactory:
     @once
     def _database(self) -> Database:
         """Return a dedicated connection pool, so that recording a call never waits for an append."""
-        return self._storage.open_pool("orderwright breakers")
+        return self._storage.open_pool("orderwright breakers", max_idle_s=self._storage.max_idle_s)

@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
 
+RUN_MAX_IDLE_S = 60.0
+
 
 class Runtime:
     """Holds all components. They connect on first use and close in reverse order, the embedded database last.
@@ -45,6 +47,7 @@ class Runtime:
             self.live_settings = LiveSettings(settings, self.storage, exit_stack)
             self.breakers = BreakerFactory(settings, self.storage, self.live_settings)
         else:
+            self.storage.max_idle_s = parent.storage.max_idle_s
             self.monitoring = parent.monitoring
             self.messaging = parent.messaging
             self.live_settings = parent.live_settings
@@ -72,6 +75,11 @@ class Runtime:
     def on_close(self, close: Callable[[], object]) -> None:
         """Register a callback to run on close."""
         self._exit_stack.callback(close)
+
+    def reduce_connections(self) -> None:
+        """Prepare for all roles in one process: they share a lease manager, and pools shrink soon after a burst."""
+        self.storage.max_idle_s = RUN_MAX_IDLE_S
+        self.coordination.share_leases("run")
 
     def with_own_pools(self) -> "Runtime":
         """Create a runtime for one role of this process, so that it neither waits for nor delays the others' queries.
@@ -138,7 +146,7 @@ class Runtime:
         """Return the store of dashboard users and sessions, which has its own connection pool."""
         from orderwright.infrastructure.postgres.web_users import WebUsers
 
-        return WebUsers(self.storage.open_pool("orderwright pages"))
+        return WebUsers(self.storage.open_pool("orderwright pages", max_idle_s=self.storage.max_idle_s))
 
     @once
     def api_tokens(self) -> "ApiTokens":

@@ -18,6 +18,9 @@ from orderwright.infrastructure.messaging.wakeups import QUEUES, WakeUps, valida
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.infrastructure.messaging.broker import Broker
+    from orderwright.infrastructure.messaging.publisher import KombuPublisher
+
+POLL_INTERVAL_S = 5.0  # our publishers send a notification with each PGMQ message, so polling can be infrequent
 
 
 class Messaging(DatabaseBackedFactory):
@@ -30,6 +33,7 @@ class Messaging(DatabaseBackedFactory):
         settings = BrokerSettings(
             url=self._settings.broker_url.get_secret_value(),
             dead_queue=DEAD_QUEUE,
+            poll_interval_s=POLL_INTERVAL_S,
             visibility_timeout_s=self._settings.visibility_timeout_s,
             ca=self._settings.broker_ca,
             certificate=self._settings.broker_cert,
@@ -52,11 +56,17 @@ class Messaging(DatabaseBackedFactory):
         return broker
 
     @once
-    def wake_ups(self) -> WakeUps:
-        """Return the shared wake-up publisher."""
+    def shared_publisher(self) -> "KombuPublisher":
+        """Return the process's connection for wake-ups and for the cleanup of reply queues."""
         broker = self.broker()  # not durable: a lost wake-up only causes a delay
         publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
         self._exit_stack.callback(publisher.close)
+        return publisher
+
+    @once
+    def wake_ups(self) -> WakeUps:
+        """Return the shared wake-up publisher."""
+        publisher = self.shared_publisher()
         with suppress(BrokerUnavailable):
             publisher.declare([*QUEUES, DEAD_QUEUE])
         return WakeUps(publisher)

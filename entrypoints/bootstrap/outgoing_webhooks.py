@@ -53,7 +53,8 @@ class OutgoingWebhooks:
             retries=RetryPolicy(attempts=self._settings.webhook_attempts, cap_s=MAX_BACKOFF_S),
         )
         leases = self._coordination.leases("webhook-sender")
-        return WebhookSender(dependencies, leases, heartbeat or NullHeartbeat(), self._settings.grace_s)
+        listener = self._storage.append_listener()
+        return WebhookSender(dependencies, leases, listener, heartbeat or NullHeartbeat(), self._settings.grace_s)
 
     def _client_factory(self) -> Callable[[str], WebhookClient]:
         try:

@@ -41,8 +41,6 @@ if TYPE_CHECKING:
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox, OutboxForwarder
 
-POLL_INTERVAL_S = 5.0  # every publisher to these queues sends a notification, so polling can be infrequent
-
 
 def step_worker(
     runtime: "Runtime",
@@ -128,12 +126,10 @@ def dead_letter_consumer(runtime: "Runtime", heartbeat: HeartbeatPort | None = N
     runtime.storage.key_store()
     broker = runtime.messaging.broker_with_queues()
     consumer = broker.consumer([DEAD_QUEUE], on_unreadable=requeue, check=accept_all)
-    publisher = broker.publisher()
-    runtime.on_close(publisher.close)
     return DeadLetterConsumer(
         consumer,
         runtime.storage.dead_letters().add,
-        publisher.delete_abandoned_queues,
+        runtime.messaging.shared_publisher().delete_abandoned_queues,
         check_signature=broker.dead_letter_signature_error,
         heartbeat=heartbeat,
     )
@@ -197,8 +193,7 @@ def _worker_process(
     dlq_publisher = broker.publisher()
     dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
     queues = [queue_of(step) for step in sorted(settings.steps)]
-    slow_polling_broker = replace(broker, settings=replace(broker.settings, poll_interval_s=POLL_INTERVAL_S))
-    consumer = slow_polling_broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
+    consumer = broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
     described_code = shop_code.describe(runtime.settings)
     worker = StepWorker(
         store,

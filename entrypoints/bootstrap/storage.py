@@ -24,7 +24,7 @@ from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore, Nu
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.postgres import grants, migrate, schema_check
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
-from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
+from orderwright.infrastructure.postgres.database import MAX_IDLE_S, Database, same_database, validate_dsn
 from orderwright.infrastructure.postgres.durability_check import require_durability
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
@@ -62,6 +62,7 @@ class Storage:
     def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._exit_stack = exit_stack
+        self.max_idle_s = MAX_IDLE_S  # for pools that are polled or that no order needs
         self._server: EmbeddedPostgres | None = None
 
     @once
@@ -112,19 +113,31 @@ class Storage:
     def store(self) -> PostgresStore:
         """Return the event store and job queue."""
         retention_days = self._settings.label_retention_days
-        store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn(), label_retention_days=retention_days)
+        store = PostgresStore(
+            self.migrated_dsn(),
+            direct=self.direct_dsn(),
+            label_retention_days=retention_days,
+            max_idle_s=self.max_idle_s,
+        )
         self._exit_stack.callback(store.close)
         return store
 
-    def open_pool(self, application: str, *, size: int = 2, dsn: str | None = None) -> Database:
+    def open_pool(
+        self, application: str, *, size: int = 2, dsn: str | None = None, max_idle_s: float = MAX_IDLE_S
+    ) -> Database:
         """Open a dedicated connection pool, by default to the main database."""
-        database = Database(self.migrated_dsn() if dsn is None else dsn, application=application, size=size)
+        database = Database(
+            self.migrated_dsn() if dsn is None else dsn, application=application, size=size, max_idle_s=max_idle_s
+        )
         self._exit_stack.callback(database.close)
         return database
 
+    @once
     def append_listener(self) -> PostgresAppendListener:
-        """Create a listener for append notifications. The caller must close it."""
-        return PostgresAppendListener(self.direct_dsn())
+        """Return the listener for append notifications, which connects when the first role listens."""
+        listener = PostgresAppendListener(self.direct_dsn())
+        self._exit_stack.callback(listener.close)
+        return listener
 
     @once
     def person_keys(self) -> PostgresPersonKeys:

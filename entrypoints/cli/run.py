@@ -92,6 +92,7 @@ def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Co
 
     settings = runtime.settings
     runtime.maintenance.require_schema()
+    runtime.reduce_connections()
     roles.add("worker", lambda heartbeat: processes.step_worker(runtime.with_own_pools(), heartbeat=heartbeat))
     roles.add("relay", partial(processes.relay, runtime))
     roles.add("intake", partial(processes.intake_process, runtime))

@@ -51,6 +51,7 @@ RETRY_AFTER_S = 1
 READ_TIMEOUT_S = 15.0
 IDLE_TIMEOUT_S = 60
 POLL_INTERVAL_S = 0.25
+IDLE_POLL_INTERVAL_S = 1.0  # without connections, only the heartbeat needs the loop
 DRAIN_POLL_INTERVAL_S = 0.05
 LOG_INTERVAL_S = 60.0
 
@@ -300,7 +301,7 @@ class Server:
         self._publish_port()
         while not self.stopping.is_set():
             self._heartbeat.beat(reached=self._is_ready())
-            self._poll(POLL_INTERVAL_S)
+            self._poll(POLL_INTERVAL_S if self._listener.active_channels else IDLE_POLL_INTERVAL_S)
         return self._drain()
 
     def stop(self) -> None:

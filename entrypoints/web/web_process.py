@@ -25,6 +25,7 @@ from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Ad
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
 INTERVAL_S = 0.5
+IDLE_INTERVAL_S = 8.0  # with `TIMEOUT_S` and `WEB_READY_S`, below the 15 s in which `health ready` notices an outage
 TIMEOUT_S = 3.0
 
 
@@ -33,25 +34,38 @@ class DatabaseCheck:
 
     `ping` must use the same connection pool as the requests, so that an exhausted pool counts as an outage.
 
-    The check runs in the background, so that requests and probes do not wait for the database.
+    The check runs in the background, so that requests do not wait for it. It runs every `INTERVAL_S` while requests
+    arrive or it fails, and otherwise every `IDLE_INTERVAL_S`.
     """
 
     def __init__(self, ping: Callable[[float], None]) -> None:
         self._ping = ping
         self._has_passed = False
         self._down_at = float("inf")
-        self._has_run = Event()
+        self._is_current = Event()  # clear from the start of an idle period until the next result
+        self._requested = Event()
         self._stopping = Event()
         self._thread = Thread(target=self._run, name="database-check", daemon=True)
 
     def start(self) -> None:
         """Start the thread and wait for its first result."""
         self._thread.start()
-        self._has_run.wait(TIMEOUT_S)
+        self._is_current.wait(TIMEOUT_S)
 
     def stop(self) -> None:
         self._stopping.set()
+        self._requested.set()
         self._thread.join(INTERVAL_S)
+
+    def note_request(self) -> None:
+        """End an idle period. Never blocks."""
+        if not self._requested.is_set():
+            self._requested.set()
+
+    def refresh(self) -> bool:
+        """After an idle period, wait for a new result. Return False if the database takes over `TIMEOUT_S`."""
+        self.note_request()
+        return self._is_current.wait(TIMEOUT_S)
 
     def is_ready(self) -> bool:
         """Return whether the last check passed and the current one is not overdue."""
@@ -71,8 +85,12 @@ class DatabaseCheck:
                 self._has_passed = False
             except Misconfigured:  # the database responded, and the dashboard's error page says what to correct
                 self._has_passed, self._down_at = False, float("inf")
-            self._has_run.set()
-            self._stopping.wait(INTERVAL_S)
+            self._requested.clear()
+            self._is_current.set()
+            is_stopping = self._stopping.wait(INTERVAL_S)
+            if self._has_passed and not is_stopping and not self._requested.is_set():
+                self._is_current.clear()
+                self._requested.wait(IDLE_INTERVAL_S - INTERVAL_S)
 
 
 class BackgroundTask(Protocol):
@@ -119,7 +137,7 @@ class WebProcess:
         self._database = database
         self._tasks = [task for task in (database, *(mount.task for mount in mounts)) if task is not None]
         self._server = Server(
-            _with_trace_context(_dispatcher(mounts, lambda: self._is_ready() and are_roles_ready())),
+            _with_trace_context(_dispatcher(mounts, lambda: self._is_ready_now() and are_roles_ready())),
             address,
             grace_s=grace_s,
             heartbeat=heartbeat,
@@ -154,8 +172,15 @@ class WebProcess:
     def _is_ready(self) -> bool:
         return all(task.is_ready() for task in self._tasks) and not self._server.is_overloaded()
 
+    def _is_ready_now(self) -> bool:
+        return (self._database is None or self._database.refresh()) and self._is_ready()
+
     def _lacks_database(self, path: str) -> bool:
-        return self._database is not None and self._database.is_down() and not path.startswith(METRICS_PATH)
+        """The server calls this when a request arrives, and repeatedly until it has responded."""
+        if self._database is None or path.startswith(METRICS_PATH):
+            return False
+        self._database.note_request()
+        return self._database.is_down()
 
 
 def build_web_process(
@@ -240,7 +265,7 @@ def _with_trace_context(application: WSGIApplication) -> WSGIApplication:
 
 
 def _health(is_ready: Callable[[], bool]) -> WSGIApplication:
-    """Create the readiness endpoint. It does no I/O, so probes can call it at any rate."""
+    """Create the readiness endpoint. Probes share the results of `DatabaseCheck`, so they can come at any rate."""
     ready, not_ready = Response("ok\n"), Response("not ready\n", 503, {"Retry-After": str(RETRY_AFTER_S)})
     return Request.application(lambda _request: ready if is_ready() else not_ready)
 

@@ -44,7 +44,7 @@ class AppendNotifier:
             return
         self._notified_at = now
         try:
-            connection.execute("NOTIFY orderwright_bell")
+            wake_listeners(connection)
         except psycopg.Error:
             self._notified_at = float("-inf")
 
@@ -57,7 +57,8 @@ class PostgresAppendListener:
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
-        self._on_append: Callable[[], None] = lambda: None
+        self._callbacks: list[Callable[[], None]] = []
+        self._starting = threading.Lock()
         self._received_at = float("inf")
         self._waker = Waker()
         self._stopping = threading.Event()
@@ -65,8 +66,10 @@ class PostgresAppendListener:
 
     def listen(self, on_append: Callable[[], None]) -> None:
         """Call `on_append` when a notification ends an idle period, and when the connection is lost."""
-        self._on_append = on_append
-        self._thread.start()
+        with self._starting:
+            self._callbacks.append(on_append)
+            if self._thread.ident is None:
+                self._thread.start()
 
     def can_sleep(self) -> bool:
         """Return True if the listener is connected and has received nothing for `AWAKE_S`."""
@@ -79,6 +82,10 @@ class PostgresAppendListener:
             self._thread.join(_CALL_TIMEOUT_S)
         if not self._thread.is_alive():
             self._waker.close()
+
+    def _on_append(self) -> None:
+        for callback in self._callbacks:
+            callback()
 
     def _listen(self) -> None:
         backoff = Backoff()
@@ -105,6 +112,11 @@ class PostgresAppendListener:
                 was_quiet, self._received_at = self.can_sleep(), time.monotonic()
                 if was_quiet:
                     self._on_append()
+
+
+def wake_listeners(connection: Connection) -> None:
+    """Wake the idle roles of all processes. In a transaction, PostgreSQL sends the notification at the commit."""
+    connection.execute("NOTIFY orderwright_bell")
 
 
 def wait_for_notification(connection: Connection, waker: Waker, seconds: float) -> bool:

@@ -31,6 +31,8 @@ log = get_logger()
 Connection = psycopg.Connection[tuple[Any, ...]]
 Query = bytes | str | Composed
 
+MAX_IDLE_S = 600.0
+
 _SOCKET_OPTIONS = {
     "connect_timeout": "3",
     "tcp_user_timeout": "5000",
@@ -198,9 +200,20 @@ class IncompleteSchema(Misconfigured):
 
 
 class Database:
-    """A small pool of autocommit connections. With `writable`, it connects only to a server that accepts writes."""
+    """A small pool of autocommit connections. With `writable`, it connects only to a server that accepts writes.
 
-    def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, writable: bool = True) -> None:
+    Every `max_idle_s`, it closes one connection that it did not need in that time.
+    """
+
+    def __init__(
+        self,
+        dsn: str,
+        *,
+        application: str = "orderwright",
+        size: int = 4,
+        writable: bool = True,
+        max_idle_s: float = MAX_IDLE_S,
+    ) -> None:
         self.dsn = dsn
         self._pid = os.getpid()
         self._pool = ConnectionPool(
@@ -208,6 +221,7 @@ class Database:
             connection_class=postgres_failover.Primary,
             min_size=0,  # with 1, a request that arrives during the first connect would open a second connection
             max_size=size,
+            max_idle=max_idle_s,
             timeout=5.0,
             reconnect_timeout=0.0,
             kwargs={"autocommit": True},

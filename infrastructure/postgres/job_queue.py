@@ -80,7 +80,6 @@ class PostgresJobQueue:
         return [(Step(step), order_id) for step, order_id in rows]
 
     def seconds_until_due(self) -> float:
-        """Return the seconds until the next wake-up is due, or 0 while any job is in progress."""
         [(seconds,)] = self._rows("seconds_until_due", {})
         return float(seconds)
 

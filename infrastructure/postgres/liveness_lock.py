@@ -65,13 +65,16 @@ class LivenessLock:
         """
         if self.is_closed:
             return False
+        if not self._connection.lock.acquire(blocking=False):
+            return True  # another thread is awaiting a response
         try:
             poller = select.poll()  # `select.select` fails for file descriptors above 1023
             poller.register(self._connection.fileno(), select.POLLIN)
-            readable = poller.poll(0)
+            return not poller.poll(0)
         except (OSError, ValueError, psycopg.Error):
             return False
-        return not readable or self._connection.lock.locked()  # another thread is awaiting a response
+        finally:
+            self._connection.lock.release()
 
     def rows(self, statement: bytes, arguments: dict[str, Any] | None = None) -> list[tuple[Any, ...]]:
         """Run one statement. Raises `StoreUnavailable`."""

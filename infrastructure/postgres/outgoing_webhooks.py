@@ -10,6 +10,7 @@ from orderwright.application.ports import outgoing_webhooks as port
 from orderwright.application.ports.event_feed import Guard
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Sealed
+from orderwright.infrastructure.postgres.append_notifier import wake_listeners
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction
 from orderwright.infrastructure.postgres.queries import load
 
@@ -90,6 +91,7 @@ class PostgresOutgoingWebhooks:
                     f"there is no webhook delivery {min(missing)}; see `orderwright webhooks deliveries`"
                 )
             connection.execute(_AUDIT, {"who": actor, "whats": [f"resent webhook delivery {key}" for key in found]})
+            wake_listeners(connection)
 
     def prune(self, endpoint: int, max_age: timedelta, max_count: int) -> None:
         self._query("prune", endpoint=endpoint, max_age=max_age, max_count=max_count)
@@ -99,6 +101,7 @@ class PostgresOutgoingWebhooks:
         with self._database.connection() as connection, transaction(connection):
             for (endpoint,) in _execute(connection, name, **arguments):
                 connection.execute(_AUDIT, {"who": actor, "whats": [f"{action} webhook endpoint {endpoint}"]})
+                wake_listeners(connection)
                 return int(endpoint)
         return None
 

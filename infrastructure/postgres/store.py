@@ -19,6 +19,7 @@ from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.audit_tables import PostgresAuditTables
 from orderwright.infrastructure.postgres.bundles import PostgresBundles
 from orderwright.infrastructure.postgres.database import (
+    MAX_IDLE_S,
     Connection,
     Database,
     TransactionConflict,
@@ -58,10 +59,11 @@ class PostgresStore(PostgresJobQueue):
         *,
         application: str = "orderwright",
         size: int = 4,
+        max_idle_s: float = MAX_IDLE_S,
         direct: str | None = None,
         label_retention_days: int | None = None,
     ) -> None:
-        self._database = Database(dsn, application=application, size=size)
+        self._database = Database(dsn, application=application, size=size, max_idle_s=max_idle_s)
         self._mark = LowWaterMark()
         self._mark_timeline: tuple[int, int] | None = None
         self._timeline: tuple[int, int] | None = None

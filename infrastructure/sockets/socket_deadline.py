@@ -24,8 +24,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from heapq import heapify, heappop, heappush
 from itertools import count
+from math import inf
 
 _MIN_COMPACTION_SIZE = 1024
+_LINGER_S = 2.5  # shorter than most limits, so that the next operations need not wake the thread
 
 
 class Deadline:
@@ -76,6 +78,7 @@ class Watchdog:
         self._heap: list[tuple[float, int, Deadline]] = []
         self._sequence = count()
         self._compact_above = _MIN_COMPACTION_SIZE
+        self._wakes_at = inf
         self._thread: threading.Thread | None = None
 
     @contextmanager
@@ -101,7 +104,7 @@ class Watchdog:
             if len(self._heap) > self._compact_above:
                 self._compact()
             heappush(self._heap, (limit.deadline, next(self._sequence), limit))
-            if self._heap[0][2] is limit:
+            if limit.deadline < self._wakes_at:
                 self._changed.notify()
 
     def _compact(self) -> None:
@@ -113,17 +116,19 @@ class Watchdog:
     def _run(self) -> None:
         with self._changed:
             while True:
-                self._changed.wait(self._expire_due())
+                latest = time.monotonic() + _LINGER_S if self._heap else inf
+                self._wakes_at = min(self._expire_due(), latest)
+                self._changed.wait(None if self._wakes_at == inf else self._wakes_at - time.monotonic())
 
-    def _expire_due(self) -> float | None:
-        """Expire overdue entries. Return the seconds until the next deadline, or None if there is none."""
+    def _expire_due(self) -> float:
+        """Expire overdue entries. Return the next deadline, or infinity if there is none."""
         while self._heap:
             deadline, _, limit = self._heap[0]
             if not limit.done and deadline > time.monotonic():
-                return deadline - time.monotonic()
+                return deadline
             heappop(self._heap)
             limit.expire()
-        return None
+        return inf
 
 
 def _shutdown(sock: socket.socket | int) -> None:

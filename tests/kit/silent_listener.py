@@ -11,6 +11,3 @@ class SilentAppendListener:
 
     def can_sleep(self) -> bool:
         return True
-
-    def close(self) -> None:
-        """Do nothing."""

@@ -29,7 +29,6 @@ log = structlog.get_logger()
 
 MAX_PENDING = 10_000
 BATCH_SIZE = 100
-POLL_INTERVAL_S = 0.2
 RETRY_TIMEOUT_S = 10.0
 """How long to retry a reply. Matches the timeout of `OrderProducer`."""
 
@@ -52,7 +51,7 @@ class ReplySender:
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
-        self._pending: Queue[PendingReply] = Queue(maxsize=MAX_PENDING)
+        self._pending: Queue[PendingReply | None] = Queue(maxsize=MAX_PENDING)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="replies", daemon=True)
         self._broker_unavailable = False
@@ -64,6 +63,8 @@ class ReplySender:
     def stop(self, timeout_s: float) -> bool:
         """Flush pending replies and stop. Return whether that finished within the timeout."""
         self._stop.set()
+        with suppress(Full):
+            self._pending.put_nowait(None)  # ends the wait on an empty queue
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
@@ -100,11 +101,11 @@ class ReplySender:
     def _next_batch(self) -> list[PendingReply]:
         """Wait for replies and return a batch. Return an empty list once stopped."""
         replies: list[PendingReply] = []
-        while not replies and not (self._stop.is_set() and self._pending.empty()):
-            with suppress(Empty):
-                replies.append(self._pending.get(timeout=POLL_INTERVAL_S))
-                while len(replies) < BATCH_SIZE:
-                    replies.append(self._pending.get_nowait())
+        with suppress(Empty):
+            while len(replies) < BATCH_SIZE:
+                reply = self._pending.get(block=not replies and not self._stop.is_set())
+                if reply is not None:
+                    replies.append(reply)
         return replies
 
     def _send(self, replies: Sequence[Outbound]) -> None:

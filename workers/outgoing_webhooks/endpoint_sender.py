@@ -68,6 +68,7 @@ class EndpointSender:
         checkpoint = self._feed.checkpoint(endpoint.subscription)
         self._position = checkpoint or 0
         self.active = checkpoint is not None  # the endpoint may have just been removed
+        self.has_deliveries = True  # as of the last `enqueue`
         self._breaker = EndpointBreaker()
         self._last_error: str | None = None
         self._saved_health: tuple[str, str] | None = None
@@ -85,7 +86,9 @@ class EndpointSender:
     def enqueue(self) -> bool:
         """Queue the next page of events. Return whether the subscription advanced."""
         limit = MAX_PENDING_WITH_REJECTIONS if self._breaker.has_rejections else MAX_PENDING
-        if self._store.count_pending(self._endpoint.id) >= limit:
+        pending = self._store.count_pending(self._endpoint.id)
+        self.has_deliveries = bool(pending or self._in_flight)
+        if pending >= limit:
             return False
         page = self._feed.read(self._filter, self._position, None)
         if page.position == self._position:
@@ -94,6 +97,7 @@ class EndpointSender:
         if messages := list(self._dependencies.messages.build(page.events, self._types, offset)):
             reach("before_webhook_enqueue")
             self._store.enqueue(self._endpoint.id, messages, self._lease.guard)
+            self.has_deliveries = True
             reach("after_webhook_enqueue")
         self._feed.save_checkpoint(self._endpoint.subscription, page.position, self._lease.guard)
         self._position = page.position
@@ -106,7 +110,7 @@ class EndpointSender:
         """
         self._lease.check()
         stored = self._store_results()
-        if self.active and not self._breaker.is_waiting():
+        if self.active and self.has_deliveries and not self._breaker.is_waiting():
             # Old deliveries may be the cause of the failures, so a new one is the better probe.
             due = self._store.due(self._endpoint.id, BATCH_SIZE, newest_first=self._breaker.is_tripped)
             busy = {delivery.subject for delivery in self._in_flight.values()}

@@ -3,12 +3,16 @@
 The process runs one thread per webhook endpoint, so a slow endpoint cannot delay the other endpoints. Each thread holds
 a lease (an expiring lock) on its endpoint. If the process crashes, the leases expire and another process can take over
 the endpoints. If no endpoints are configured, the process does not read the event log.
+
+While no events arrive, a thread without pending deliveries waits for the main loop, which wakes it after each reload of
+the endpoints. If all threads wait, the main loop sleeps until a notification: of an event, a changed endpoint or a
+resent delivery. Even if that notification is lost, no thread therefore uses an outdated URL or secret after its wait.
 """
 
 import time
 from contextlib import closing, suppress
 from datetime import timedelta
-from threading import Thread
+from threading import Event, Thread
 
 import structlog
 
@@ -16,6 +20,7 @@ from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.feed.subscriptions import lease_name
 from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener
 from orderwright.application.ports.leases import LeaseLost, LeaseTaken
 from orderwright.application.ports.outgoing_webhooks import Endpoint
 from orderwright.domain.errors import StoreUnavailable
@@ -35,20 +40,30 @@ class WebhookSender:
     """Sends the webhooks of every enabled endpoint whose lease it can acquire."""
 
     def __init__(
-        self, dependencies: SenderDependencies, leases: LeaseManager, heartbeat: HeartbeatPort, grace_s: float
+        self,
+        dependencies: SenderDependencies,
+        leases: LeaseManager,
+        listener: AppendListener,
+        heartbeat: HeartbeatPort,
+        grace_s: float,
     ) -> None:
         self._dependencies = dependencies
         self._leases = leases
+        self._listener = listener
         self._heartbeat = heartbeat
         self._grace_s = grace_s
         self._enabled: dict[int, Endpoint] = {}
         self._threads: dict[int, Thread] = {}
+        self._idle: set[int] = set()  # the endpoints whose last poll found nothing to send
+        self._reloaded = Event()  # set and replaced after each reload
         self._prune_at = 0.0
         self._loop = PollingLoop()
 
     def run(self) -> bool:
         """Send until `stop` is called. Return whether the requests in progress finished in time."""
+        self._listener.listen(self._loop.wake)
         self._loop.run(self._poll)
+        self._reloaded.set()
         deadline = time.monotonic() + self._grace_s
         for thread in self._threads.values():
             thread.join(max(0.0, deadline - time.monotonic()))
@@ -67,11 +82,16 @@ class WebhookSender:
         try:
             self._reload()
             self._start_threads()
-            self._heartbeat.beat(reached=True)
         except StoreUnavailable as error:
-            log.warning("the webhook sender is waiting for the database", reason=error.reason)
+            log.warning("the webhook sender is waiting for the database", reason=error.reason, throttle=True)
             self._heartbeat.beat(reached=False)
-        return RELOAD_INTERVAL_S
+            return RELOAD_INTERVAL_S
+        self._heartbeat.beat(reached=True)
+        reloaded = self._reloaded
+        self._reloaded = Event()
+        reloaded.set()
+        is_idle = self._idle.issuperset(self._enabled) and self._listener.can_sleep()
+        return MAX_SLEEP_S if is_idle else RELOAD_INTERVAL_S
 
     def _reload(self) -> None:
         endpoints = self._dependencies.store.endpoints()
@@ -96,10 +116,19 @@ class WebhookSender:
             with suppress(LeaseTaken):
                 self._send(endpoint, until_idle=False)
         except (LeaseLost, StoreUnavailable) as error:
-            log.warning("sending webhooks was interrupted", name=endpoint.subscription, reason=str(error))
+            log.warning(
+                "sending webhooks was interrupted", name=endpoint.subscription, reason=str(error), throttle=True
+            )
         except Exception:  # an unreadable event or secret must not stop the other endpoints
             log.exception("sending webhooks failed", name=endpoint.subscription)
             self._loop.sleep(ERROR_DELAY_S)
+        self._end_idle_period(endpoint)
+
+    def _end_idle_period(self, endpoint: Endpoint) -> None:
+        """Make the main loop reload the endpoints at its short interval again."""
+        if endpoint.id in self._idle:
+            self._idle.remove(endpoint.id)
+            self._loop.wake()
 
     def _send(self, endpoint: Endpoint, *, until_idle: bool) -> None:
         """Send until the process stops or the endpoint changes."""
@@ -109,7 +138,15 @@ class WebhookSender:
         ):
             while sender.active and not self._loop.is_stopping() and self._enabled.get(endpoint.id) == endpoint:
                 next_poll = time.monotonic() + POLL_INTERVAL_S
+                next_reload = self._reloaded
+                was_quiet = self._listener.can_sleep()
                 progressed = sender.enqueue()
+                if was_quiet and not (progressed or sender.has_deliveries or until_idle):
+                    lease.check()
+                    self._idle.add(endpoint.id)
+                    next_reload.wait()
+                    continue
+                self._end_idle_period(endpoint)
                 while sender.send():
                     progressed = True
                     if time.monotonic() > next_poll:

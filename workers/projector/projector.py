@@ -57,7 +57,7 @@ class Projector:
         self._heartbeat = heartbeat or NullHeartbeat()
 
     def run(self) -> None:
-        """Run until stopped."""
+        """Run until stopped. The caller then closes the lease manager, which other roles may share."""
         self._listener.listen(self.wake)
         try:
             while not self._stopping:
@@ -67,10 +67,7 @@ class Projector:
                     with suppress(Empty):
                         self._woken.get(timeout=pause_s)
         finally:
-            self._listener.close()
             self._projections.close()
-            if self._balancer is not None:
-                self._balancer.close()
 
     def stop(self) -> None:
         """Make `run` return after the current iteration."""

@@ -6,7 +6,8 @@ retry, or an earlier notification was lost.
 The relay sends no notifications for a job type in three cases: an operator has paused the job type, a circuit breaker
 blocks it, or its broker queue already has a backlog.
 
-The relay polls four times a second while any job is due or running. Otherwise, it polls less often.
+The relay polls four times a second while any job is due or running. Otherwise, it sleeps until the next job is due or
+an event is appended, but for at most `MAX_SLEEP_S`.
 
 Several relays can run at once. A hash of the order ID splits the job queue into partitions, and a relay owns a partition
 while it holds that partition's lease (a lock that expires). A separate lease determines which relay requeues the jobs
@@ -45,8 +46,6 @@ class RelayStore(JobQueue, Protocol):
     """The store operations that the relay uses."""
 
     def delete_expired_owners(self) -> int: ...
-
-    def seconds_until_due(self) -> float: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,26 +127,30 @@ class Relay:
     def run(self) -> None:
         """Poll the job queue until stopped."""
         self._listener.listen(self.wake)
-        try:
-            self._loop.run(self._run_once)
-        finally:
-            self._listener.close()
+        self._loop.run(self._run_once)
 
     def _run_once(self) -> float:
         try:
-            pause_s = 0.0 if self.poll() else self._next_pause_s()
+            pause_s = self._poll_unless_idle()
             self._backoff.reset()
         except (StoreUnavailable, BrokerUnavailable) as error:
             pause_s = self._backoff.next_delay()
-            log.warning("relay poll failed; will retry", reason=error.reason, failures=self._backoff.failures)
+            log.warning(
+                "relay poll failed; will retry", reason=error.reason, failures=self._backoff.failures, throttle=True
+            )
         self._heartbeat.beat(reached=not self._backoff.failures)
         return pause_s
 
-    def _next_pause_s(self) -> float:
+    def _poll_unless_idle(self) -> float:
+        """Poll unless no job is due or running. Return the seconds to pause."""
         interval_s = self._settings.interval_s * default_rng.uniform(0.75, 1.25)
-        if not self._listener.can_sleep():
-            return interval_s
-        return max(interval_s, min(MAX_SLEEP_S, self._store.seconds_until_due()))
+        idle_s = self._store.seconds_until_due() if self._listener.can_sleep() else 0.0
+        if idle_s <= 0:
+            return 0.0 if self.poll() else interval_s
+        assignment = self._assignment()  # an idle relay also takes over and hands over partitions
+        if self._is_cleanup_due(assignment):
+            self._sweep(assignment)
+        return max(interval_s, min(MAX_SLEEP_S, idle_s))
 
     def poll(self) -> bool:
         """Poll once. Return True if the batch was full and the caller should poll again immediately."""
@@ -171,7 +174,7 @@ class Relay:
     def _sweep(self, assignment: Assignment) -> None:
         """Requeue orphaned jobs. Periodically do a thorough scan and delete long-expired lease owners."""
         now, min_interval_s = self._clock(), 0.0 if assignment.sweeps else self._settings.fallback_interval_s
-        cleanup_due = now - self._cleaned_up_at >= max(self._settings.cleanup_interval_s, 12 * min_interval_s)
+        cleanup_due = self._is_cleanup_due(assignment)
         if cleanup_due or now - self._orphans_checked_at >= max(self._settings.orphans_every_s, min_interval_s):
             self._orphans_checked_at = now
             reach("before_orphans")
@@ -181,6 +184,10 @@ class Relay:
         if cleanup_due:
             self._cleaned_up_at = now
             self._store.delete_expired_owners()
+
+    def _is_cleanup_due(self, assignment: Assignment) -> bool:
+        min_interval_s = 0.0 if assignment.sweeps else 12 * self._settings.fallback_interval_s
+        return self._clock() - self._cleaned_up_at >= max(self._settings.cleanup_interval_s, min_interval_s)
 
     def _skip_standby_poll(self, assignment: Assignment) -> bool:
         """Return whether to skip this poll. A relay on standby only checks occasionally for neglected jobs."""

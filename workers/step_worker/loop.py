@@ -34,6 +34,7 @@ log = structlog.get_logger()
 
 MAX_CONFLICTS = 20
 MAX_DEAD_LETTER_CRASHES = 3
+IDLE_AFTER_S = 6.0  # long enough for the circuit breakers to store the results of the last calls
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
 
 
@@ -54,14 +55,17 @@ class WorkerLoop:
         self._isolating = 0
         self._draining = False
         self._resynced_at = float("-inf")
+        self._active_at = deps.clock()
 
     def run_once(self, *, timeout_s: float = 0.0) -> None:
         """Run one iteration, waiting up to `timeout_s` for messages. Raises `StoreUnavailable`, keeping all inputs."""
         self._record_progress()
         if self._lease.is_lost():
             self._reset_and_register()
-        self._release_untracked()
+        has_resynced = self._release_untracked()
         self._read_mailbox(timeout_s)
+        if not has_resynced and self._is_idle():
+            return
         self._deps.breakers.refresh()  # after the wait, which may have been long
         self._deps.wakeups.restrict_to(self._claims.continuable_steps())
         self._deps.calls.poll()
@@ -98,8 +102,20 @@ class WorkerLoop:
         self._deps.calls.poll()
         self._process_batch()
 
+    def _is_idle(self) -> bool:
+        """Return whether an iteration would find nothing to do. One query then replaces the sweep's four.
+
+        The circuit breakers' cached state can be stale meanwhile, but the loop reloads it before it claims a job.
+        """
+        deps = self._deps
+        if len(self.in_flight) or self.is_busy() or deps.grants.limited() or not deps.wakeups.is_connected():
+            self._active_at = deps.clock()
+            return False
+        return deps.clock() - self._active_at > IDLE_AFTER_S and deps.store.seconds_until_due() > 0
+
     def _read_mailbox(self, timeout_s: float) -> None:
         for message in self._deps.mailbox.take(MESSAGES_PER_ORDER * self.settings.batch, timeout_s):
+            self._active_at = self._deps.clock()
             match message:
                 case CallResult(job=job, response=response):
                     self.in_flight.add_response(job, response)
@@ -300,21 +316,22 @@ class WorkerLoop:
         owner = self._lease.acquire()
         log.info("registered", holder=owner.id, epoch=owner.epoch)
 
-    def _release_untracked(self) -> None:
+    def _release_untracked(self) -> bool:
         """Release jobs that the store has assigned to this worker but that the worker is not tracking.
 
         This happens when a store response is lost. The check also runs periodically, because the server can still
-        commit a statement after the client has timed out.
+        commit a statement after the client has timed out. Return whether the check ran.
         """
         now = self._deps.clock()
         if not self.in_flight.needs_resync and now - self._resynced_at < self.settings.resync_interval.total_seconds():
-            return
+            return False
         held = [(job.key, job.epoch) for job in self.in_flight.held.values()]
         reach("before_disown")
         released = self._deps.store.release_untracked(self._lease.current.id, held)
         self.in_flight.needs_resync, self._resynced_at = False, now
         if released:
             log.warning("released untracked jobs after a lost database response", runs=released)
+        return True
 
 
 def _batch_processor(deps: Dependencies, settings: WorkerSettings) -> BatchProcessor:

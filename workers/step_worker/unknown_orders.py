@@ -8,7 +8,7 @@ message came from. Order processing does not depend on this check, so the thread
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from queue import Empty, Full, Queue
+from queue import Full, Queue
 
 import structlog
 
@@ -18,7 +18,6 @@ from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 log = structlog.get_logger()
 
 MAX_PENDING_CHECKS = 100
-POLL_INTERVAL_S = 0.5
 
 
 class UnknownOrderHandler:
@@ -29,7 +28,7 @@ class UnknownOrderHandler:
     ) -> None:
         self._find_unknown = find_unknown
         self._dead_letter = dead_letter
-        self._wakeups: Queue[tuple[Inbound, Sequence[str]]] = Queue(MAX_PENDING_CHECKS)
+        self._wakeups: Queue[tuple[Inbound, Sequence[str]] | None] = Queue(MAX_PENDING_CHECKS)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="unknown-orders", daemon=True)
 
@@ -40,6 +39,8 @@ class UnknownOrderHandler:
     def stop(self, timeout_s: float) -> bool:
         """Stop the background thread. Return whether it exited within the timeout."""
         self._stop.set()
+        with suppress(Full):
+            self._wakeups.put_nowait(None)  # ends the wait on an empty queue
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
@@ -50,10 +51,10 @@ class UnknownOrderHandler:
 
     def _run(self) -> None:
         while not self._stop.is_set():
-            try:
-                inbound, orders = self._wakeups.get(timeout=POLL_INTERVAL_S)
-            except Empty:
-                continue
+            wakeup = self._wakeups.get()
+            if wakeup is None:
+                return
+            inbound, orders = wakeup
             try:
                 unknown = self._find_unknown(orders)
                 if unknown:

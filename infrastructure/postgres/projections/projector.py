@@ -194,6 +194,8 @@ class PostgresProjector:
     def _observe(self, connection: Connection) -> tuple[int, int]:
         """Return the low-water mark and the head position."""
         head: Any = connection.execute(_EVENTS["head"]).fetchone()
+        if head[0] == self._mark.safe:  # skip the query of pg_locks while there are no new events
+            return head[0], head[0]
         appenders = {row[0] for row in connection.execute(_EVENTS["appenders"])}
         return self._mark.observe(head[0], appenders), head[0]
 

@@ -73,6 +73,15 @@ class MemoryJobQueue:
                 self._work.record_wakeup(row)
             return [(row.key.step, row.key.order_id) for row in rows]
 
+    def seconds_until_due(self) -> float:
+        with self._changes.atomic():
+            rows = list(self._work.rows())
+            if any(row.state == "running" for row in rows):
+                return 0.0
+            return min(
+                [3600.0, *((row.wake_at - self._clock()).total_seconds() for row in rows if row.state == "ready")]
+            )
+
     def requeue_orphans(self, *, thorough: bool = False) -> int:
         """Requeue runs whose lease has ended. The fake always does a full scan."""
         del thorough

@@ -185,8 +185,8 @@ def test_a_role_without_settings_imports_no_code_and_opens_no_connection(program
         assert status(f"{url}/webhooks/stripe", data=b"{}") == 404
         result = process.stop()
     assert result.code == 0
-    assert len(connections) <= 20
-    assert lease_owners == {"worker", "relay", "projector"}
+    assert len(connections) <= 18
+    assert lease_owners == {"worker", "run"}
     imported = set(re.findall(r"^import time:.*\| +(\S+)$", result.err, re.MULTILINE))
     assert "orderwright.workers.relay.relay" in imported
     assert not imported & {

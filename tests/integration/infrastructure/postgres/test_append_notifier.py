@@ -52,6 +52,16 @@ def test_append_wakes_the_listener(database: str, store: PostgresStore) -> None:
         await_that(notified.is_set)
 
 
+def test_the_roles_of_a_process_share_one_connection(database: str, store: PostgresStore) -> None:
+    with listening(database) as (listener, first), psycopg.connect(database) as connection:
+        second = threading.Event()
+        listener.listen(second.set)
+        await_that(listener.can_sleep)
+        store.append([deliver(store, "mug")])
+        await_that(lambda: first.is_set() and second.is_set())
+        assert connection.execute(SESSIONS).rowcount == 1
+
+
 def test_committed_transaction_wakes_the_listener(database: str, store: PostgresStore) -> None:
     with listening(database) as (listener, notified):
         await_that(listener.can_sleep)

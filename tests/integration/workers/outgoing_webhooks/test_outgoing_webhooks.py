@@ -30,9 +30,11 @@ from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
+from orderwright.infrastructure.postgres import append_notifier
 from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender, process
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.shop.pipeline import drive
+from tests.kit.silent_listener import SilentAppendListener
 from tests.kit.waiting import await_that
 from tests.kit.web.browser import Browser
 
@@ -497,6 +499,47 @@ def test_a_running_sender_stops_using_a_replaced_secret_after_one_second(shop, w
     assert Webhook(secret).verify(*receiver.accepted[1])["data"]["order_id"] == "B"
     with pytest.raises(WebhookVerificationError):
         Webhook(receiver.secret).verify(*receiver.accepted[1])
+
+
+def test_an_event_a_resend_and_a_new_endpoint_each_wake_an_idle_sender(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(process, "MAX_SLEEP_S", 3600.0)
+    monkeypatch.setattr(process, "RELOAD_INTERVAL_S", 0.02)
+    monkeypatch.setattr(append_notifier, "NOTIFY_INTERVAL_S", 0.0)
+    monkeypatch.setattr(append_notifier, "AWAKE_S", 0.1)
+    receiver = webhooks.add("order.accepted")
+    poll = webhooks.sender._poll
+    pauses = [0.0]
+
+    def recording_poll():
+        pauses.append(0.0)
+        pauses.append(poll())
+        return pauses[-1]
+
+    def await_sleep():
+        await_that(lambda: pauses[-1] == 3600)
+
+    monkeypatch.setattr(webhooks.sender, "_poll", recording_poll)
+    with webhooks.running():
+        await_sleep()
+        shop.place("A")
+        await_that(lambda: len(receiver.accepted) == 1)
+        await_sleep()
+        [(delivery,)] = webhooks.sql("SELECT id FROM outgoing_webhook_deliveries")
+        webhooks.runtime.outgoing_webhooks.store().resend([delivery], "test")
+        await_that(lambda: len(receiver.accepted) == 2)
+        await_sleep()
+        webhooks.add("*")
+        await_that(lambda: len(webhooks.runtime.coordination.held()) == 2)
+
+
+def test_an_idle_sender_that_gets_no_notification_still_sends(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(process, "MAX_SLEEP_S", 0.5)
+    monkeypatch.setattr(webhooks.sender, "_listener", SilentAppendListener())
+    receiver = webhooks.add("order.accepted")
+    with webhooks.running():
+        await_that(lambda: webhooks.sender._idle)
+        shop.place("A")
+        await_that(lambda: receiver.types("A") == ["order.accepted"])
 
 
 def test_endpoint_is_managed_with_the_cli(shop, database, monkeypatch):

@@ -193,13 +193,13 @@ def test_empty_batch_does_not_contact_broker() -> None:
 
 def test_sleeps_until_next_job_is_due(shop: PostgresPipeline) -> None:
     instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener())
-    assert instance._next_pause_s() == MAX_SLEEP_S, "there is nothing to do"
+    assert instance._poll_unless_idle() == MAX_SLEEP_S, "there is nothing to do"
     shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
-    assert instance._next_pause_s() == MAX_SLEEP_S
+    assert instance._poll_unless_idle() == MAX_SLEEP_S
     shop.store.sql("UPDATE step_runs SET wake_at = clock_timestamp() + interval '3 s'")
-    assert instance._next_pause_s() <= 3.0
+    assert instance._poll_unless_idle() <= 3.0
     expedite_runs(shop)
-    assert instance._next_pause_s() < 0.01, "something is due"
+    assert instance._poll_unless_idle() < 0.01, "something is due"
 
 
 def test_keeps_polling_while_a_job_is_claimed(shop: PostgresPipeline) -> None:
@@ -208,7 +208,7 @@ def test_keeps_polling_while_a_job_is_claimed(shop: PostgresPipeline) -> None:
     assert (
         Relay(
             shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener()
-        )._next_pause_s()
+        )._poll_unless_idle()
         < 0.01
     )
 
