@@ -42,7 +42,7 @@ def test_every_page_is_linked_from_another_page() -> None:
 def test_pages_and_anchors_named_in_source_code_and_deployment_files_exist() -> None:
     """Error messages, `doctor`, alert rules and comments send the reader to these places."""
     code = [file for name in (*LAYERS, "benchmarks", "examples", "tools") for file in (ROOT / name).rglob("*.py")]
-    deployment = [file for file in (ROOT / "deploy").rglob("*") if file.is_file()]
+    deployment = [file for file in (ROOT / "deploy").rglob("*") if file.is_file() and file.suffix != ".pyc"]
     broken = {
         str(file.relative_to(ROOT)): references
         for file in (*code, *deployment, ROOT / "docker-compose.yml", ROOT / "Dockerfile")
