@@ -13,6 +13,7 @@ from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.shop_connection import ShopEvent
+from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units
 
@@ -281,7 +282,8 @@ class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
     shipped: tuple[int, ...] = ()
 
     def _summary(self) -> str:
-        return f"the providers show: {'; '.join(self.found)}" if self.found else "the providers show no lost calls"
+        found = stored_text("; ".join(self.found))
+        return Text("the providers show: ", found) if self.found else "the providers show no lost calls"
 
 
 StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
