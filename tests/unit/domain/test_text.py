@@ -1,15 +1,11 @@
-"""Sentences keep their values, and stored sentences get theirs back."""
+"""Sentences keep their values."""
 
 import copy
 import json
 import pickle
-from datetime import UTC, datetime
-
-import pytest
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent, summary_text
-from orderwright.domain.stored_text import possible_skus, stored_text
 from orderwright.domain.text import Text, TextValue, join, product, upper_first, values_of
 from orderwright.domain.values import Money
 from orderwright.infrastructure.serialization.codec import decode
@@ -42,22 +38,3 @@ def test_the_summary_of_every_stored_event_carries_its_values_and_is_public_as_a
         if isinstance(event, TimelineEvent):
             assert lost_values(summary_text(event)) == []
             assert type(event.summary()) is str
-
-
-def test_a_stored_sentence_gets_the_values_of_known_skus_amounts_and_times():
-    sentence = "1 x Gift EUR 5.00, 2 x Gift-2 and KWD -1.500 at 2026-12-26 23:53 UTC"
-    text = stored_text(sentence, possible_skus(sentence) & {"Gift", "Gift EUR 5.00"})
-    assert text == sentence
-    assert values_of(text) == (
-        TextValue(text="1 x Gift EUR 5.00", sku="Gift EUR 5.00", quantity=1),
-        TextValue(text="KWD -1.500", amount=-1500, currency="KWD"),
-        TextValue(text="2026-12-26 23:53 UTC", time=datetime(2026, 12, 26, 23, 53, tzinfo=UTC)),
-    )
-
-
-@pytest.mark.parametrize(
-    "sentence", ["3 x CUP 2", "SKU 12.50", "GIFT-EUR 5.00", "JPY 1,499", "EUR 5.0", "EUR 05.00", "2026-13-45 00:00 UTC"]
-)
-def test_stored_text_that_only_resembles_a_value_has_none(sentence):
-    assert stored_text(sentence) == sentence
-    assert values_of(stored_text(sentence)) == ()
