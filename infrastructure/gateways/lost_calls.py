@@ -7,10 +7,11 @@ provider has no lookup by key implements `PaymentHistory` or `LabelHistory` inst
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import count, islice
 from typing import Protocol, TypeVar, runtime_checkable
 
 import structlog
+from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.engine.service_messages import separate_message
@@ -73,6 +74,8 @@ class Providers(Protocol):
     def own_warehouses(self) -> Mapping[str, outside.Warehouse]: ...
     @property
     def cooperative_services(self) -> frozenset[str]: ...
+    @property
+    def checkouts(self) -> object: ...
     def inquire(self, request: outside.Request) -> outside.Answer | None: ...
     def read_payments(self, request: outside.ReadPayments) -> outside.PaymentStates: ...
 
@@ -135,9 +138,12 @@ class _Search:
             parcels = self._find_parcels()
             if self._references() and not isinstance(gateway, PaymentHistory):
                 self._find_payment_operations(parcels)
-        if not (self._references() or isinstance(gateway, PaymentHistory)) and (captures := self._captures()):
-            self._find_refunds(sorted(captures), "")  # only an edit was paid
-        references = self._references() if request.read_payments else ()
+        captures = self._captures() | self._possible_checkout_captures()
+        if captures and not (self._references() or isinstance(gateway, PaymentHistory)):
+            self._find_refunds(sorted(captures), "")  # only an edit or the checkout was paid
+        self._name_refunded_checkouts()
+        refunded = [call.payment for call in self._checkout_refunds() if call.payment]
+        references = tuple(dict.fromkeys([*self._references(), *refunded])) if request.read_payments else ()
         read = outside.ReadPayments(order_id=request.order_id, references=references)
         return LostCalls(
             restored_at=request.restored_at,
@@ -201,7 +207,7 @@ class _Search:
         captured = self._captures()
         if request.order_id in captured:  # the checkout captured the payment, which the order divides among its parcels
             captured = {fulfillment_id(request.order_id, 0), *parcels}
-        if captured := captured | set(request.captured):
+        if captured := captured | set(request.captured) | self._possible_checkout_captures():
             self._find_refunds(sorted(captured), reference)
 
     def _captures(self) -> set[str]:
@@ -211,6 +217,39 @@ class _Search:
             for key, call in self.calls.items()
             if isinstance(call.answer, outside.PaymentCaptured)
         }
+
+    def _tokens(self) -> tuple[str, ...]:
+        return tuple(filter(None, (*self.request.tokens, self.request.edit_token)))
+
+    def _possible_checkout_captures(self) -> set[str]:
+        """Return the IDs that a lost sync would have given to checkout payments. No authorization reveals those."""
+        if not self.providers.checkouts:
+            return set()
+        ids = (fulfillment_id(f"{self.request.order_id}+e{number}", 0) for number in count(1))
+        return set(islice((capture for capture in ids if capture not in self.request.captured), len(self._tokens())))
+
+    def _checkout_refunds(self) -> list[LostCall]:
+        """Return the refunds of the payments that a sync recorded as captured."""
+        prefix = f"{self.request.order_id}+e"
+        return [call for key, call in self.calls.items() if key.startswith(prefix) and ":refund:" in key]
+
+    def _name_refunded_checkouts(self) -> None:
+        """Set the `payment` of those refunds, which a lookup by key does not report."""
+        refunds = {
+            call.answer.reference: call
+            for call in self._checkout_refunds()
+            if isinstance(call.answer, outside.PaymentRefunded)
+        }
+        if not (refunds and self.providers.checkouts):
+            return
+        references = self._references()
+        read = outside.ReadPayments(
+            order_id=self.request.order_id, references=references, tokens=self._tokens(), is_abandoned=not references
+        )
+        for state in self.providers.read_payments(read).states.values():
+            for refund in state.refunds:
+                if call := refunds.get(refund.reference):
+                    self.calls[call.key] = replace(call, payment=state.reference)
 
     def _find_surcharge(self, edit: int) -> bool:
         """Search the calls for one edit's payment. Return whether there are any."""

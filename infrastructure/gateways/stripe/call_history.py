@@ -15,7 +15,7 @@ from orderwright.domain.errors import Incident, Poison
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall
 from orderwright.domain.payment.surcharge import capture_id, key_of
-from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.streams import fulfillment_id, order_of_key
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
@@ -67,6 +67,10 @@ def calls_of(client: Client, request: FindLostCalls, now: datetime) -> Iterator[
         if reference not in intents and (found := client.find_optional(intent_path(reference), Intent, WITH_CHARGE)):
             intents[reference] = found
     for intent in intents.values():
+        if tags.KEY not in intent.metadata and intent.latest_charge and intent.latest_charge.amount_refunded:
+            # An order that is cancelled before its authorization refunds the checkout payment without tagging it.
+            refunds = _refunds(client, intent, request.order_id)
+            yield from (call for call in refunds if order_of_key(call.key) == request.order_id)
         if was_rejected(intent) or not _is_tagged_for(client, intent.metadata, request.order_id):
             continue
         key = _original(intent.metadata[tags.KEY], request.order_id)
@@ -144,7 +148,7 @@ def _last_capture(intent: Intent, order_id: str) -> Iterator[LostCall]:
 def _refunds(client: Client, intent: Intent, order_id: str) -> Iterator[LostCall]:
     """Yield the refunds. A pending one counts as paid, because a payment sync notices if it fails."""
     for refund in client.list("refunds", Page[Refund], {"payment_intent": intent.id}):
-        if key := refund.metadata.get(tags.KEY):
+        if (key := refund.metadata.get(tags.KEY)) and not client.installation.is_foreign(refund.metadata):
             paid = outside.PaymentRefunded(
                 reference=refund.id,
                 amount=from_stripe(refund.amount, refund.currency),
@@ -163,8 +167,9 @@ def _original(tag: str, order_id: str) -> str:
         (f"{order_id}:auth:{number}" for number in numbers),
         (key_of(order_id, edit, operation) for edit in numbers for operation in ("authorize", "capture")),
         (
-            f"{capture_id(order_id, e)}:refund:{n}:{attempt}"
+            f"{capture}:refund:{n}:{attempt}"
             for attempt, e, n in product(attempts, range(1, 11), numbers)
+            for capture in (capture_id(order_id, e), fulfillment_id(f"{order_id}+e{e}", 0))  # an edit's, or external
         ),
         (f"{fulfillment_id(order_id, parcel)}:capture:{attempt}" for parcel, attempt in product(numbers, attempts)),
         (

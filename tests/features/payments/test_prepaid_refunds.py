@@ -395,6 +395,33 @@ def test_staff_are_asked_about_a_coupon_at_the_provider_that_reduces_the_refund_
     assert shop.items() == []
 
 
+@pytest.mark.parametrize("was_read", [False, True])
+def test_a_restore_finds_the_refund_of_an_order_that_was_cancelled_before_its_authorization(shop, was_read):
+    shop.slow.add("o1")
+    submit(shop)
+    if was_read:
+        shop.do(c.HoldOrder("o1"))
+        shop.slow.clear()
+        shop.do(SyncPayment("o1"))
+    backup = shop.back_up()
+    shop.do(c.CancelOrder("o1"))
+    shop.slow.clear()
+    shop.work()
+    assert refunds(shop) == [TOTAL]
+    shop.restore(backup)
+    if was_read:
+        shop.do(c.ReleaseOrder("o1"))
+    shop.work()
+    assert shop.view("o1").order.holds
+    assert not any(parcel.picking for parcel in shop.view("o1").fulfillments.values())
+    assert balance(shop.view("o1")).refunded == TOTAL
+    shop.do(c.CancelOrder("o1"))
+    assert shop.view("o1").order.closed
+    assert shop.items() == []
+    money = balance(shop.view("o1"))
+    assert (money.received, money.refunded, refunds(shop)) == (TOTAL, TOTAL, [TOTAL])
+
+
 def test_goods_that_ship_after_a_restore_has_lost_their_cancellation_are_a_shortfall(shop):
     submit(shop)
     backup = shop.back_up()
