@@ -245,9 +245,13 @@ class PaymentState(Struct, frozen=True, kw_only=True):
 
 
 class PaymentStates(Struct, frozen=True, kw_only=True):
-    """The response to `ReadPayments`, by requested reference. Payments that the order does not have are absent."""
+    """The response to `ReadPayments`, by requested reference. Payments that the order does not have are absent.
+
+    `unverified` means that a token of a cancelled order may name a checkout payment that the adapter cannot read.
+    """
 
     states: dict[str, PaymentState]
+    unverified: bool = False
 
 
 class BuyLabel(Struct, frozen=True, kw_only=True):

@@ -31,5 +31,8 @@ class PaymentBindings(Protocol):
     def bind(self, payment: str, order_id: str) -> str:
         """Bind the payment to the order unless it is already bound. Return the order that owns it."""
 
+    def has_only_reusable_tokens(self) -> bool:
+        """Return whether there are authorizations, and none of the latest ones used a checkout payment."""
+
     def installation(self) -> InstallationRecord:
         """Return the installation's record."""

@@ -525,12 +525,15 @@ class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=T
     """A worker compared the recorded payment with the payment provider's data.
 
     `unused` lists the checkout payments that the order does not use. They are voided when the order ends.
+    `unverified` is true if a cancelled order may have a checkout payment that a custom integration could not read.
     """
 
+    SCHEMA = 2
     LEDGER = None
 
     at: datetime
     unused: tuple[UnusedPayment, ...] = ()
+    unverified: bool = False
 
     def _summary(self) -> str:
         return "payment compared with the provider"

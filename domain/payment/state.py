@@ -256,6 +256,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     sync_requests: Mapping[str, datetime] = field(default_factory=dict)  # the time of the last request, by reason
     sync_incomplete: bool = False  # an operation was open during the last sync, so another sync follows its result
     synced_at: datetime | None = None
+    has_unverified_token: bool = False  # the last sync could not tell whether the customer paid at the checkout
     unused: tuple[events.UnusedPayment, ...] = ()  # checkout payments to void when the order ends
     unused_voided: tuple[events.UnusedPayment, ...] = ()  # those for which a void was already sent
 
@@ -480,7 +481,14 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
         case events.PaymentSynced():
             unused = tuple(item for item in event.unused if item not in payment.unused_voided)
             incomplete = payment.open is not None
-            return replace(payment, sync_requested=False, sync_incomplete=incomplete, synced_at=event.at, unused=unused)
+            return replace(
+                payment,
+                sync_requested=False,
+                sync_incomplete=incomplete,
+                synced_at=event.at,
+                unused=unused,
+                has_unverified_token=event.unverified,
+            )
         case events.CapturedExternally():
             return _apply_external_capture(payment, event)
         case events.VoidedExternally():

@@ -170,7 +170,7 @@ class DecryptingGateway:
             return response
         names = {reference: reference for reference in request.references} | tokens
         states = response.states
-        return PaymentStates(states={stored: states[name] for stored, name in names.items() if name in states})
+        return replace(response, states={stored: states[name] for stored, name in names.items() if name in states})
 
     def _decrypt_tokens(self, request: Request) -> Request:
         if isinstance(request, VoidPayment) and parse_stored_token(request.authorization).owner:

@@ -5,18 +5,26 @@ No scheduling rule may therefore depend on that declaration. Instead, a sync pas
 worker's gateway, and records the payments that they name as events. Every process decides from those events.
 
 A provider that declares nothing may not expect a token in `read_payment`, and may check a payment's owner only in
-`authorize`. It is asked only about the tokens of an order that was cancelled before any authorization.
+`authorize`. It is asked only about the tokens of an order that was cancelled before any authorization. If it reports
+no payment, the token may still name one. Staff must then check it, unless recent orders show that the shop has none.
 """
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import TypeVar
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
-from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable
+from orderwright.domain.errors import OutcomeUnknown, Poison, StoreUnavailable, Transient
+
+T = TypeVar("T")
 
 _TAKEN = outside.PaymentDeclined(code=outside.ANOTHER_ORDER, hard=False)
+
+
+class UnreturnedPayment(Poison):
+    """A cancelled order's token names a payment that only staff can return."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,25 +63,35 @@ class CheckoutPayments:
 
     def with_tokens(
         self, request: outside.ReadPayments, known: Mapping[str, outside.PaymentState]
-    ) -> dict[str, outside.PaymentState]:
+    ) -> outside.PaymentStates:
         """Add the order's own payments that the request's tokens name to the states of its references."""
         for reference in known:  # it has no binding after a restore, or if an earlier release authorized it
             self._claim(reference, request.order_id)
         states = dict(known)
+        has_unknown_token = False
         for token in request.tokens:
             if token in states:
                 continue
             state = self._read_token(request, token)
-            if state and self._claim(state.reference, request.order_id):
+            if state is None:
+                has_unknown_token = True
+            elif self._claim(state.reference, request.order_id):
                 states[token] = state
-        return states
+        is_unverified = has_unknown_token and request.is_abandoned and self._may_have_undeclared_checkouts()
+        return outside.PaymentStates(states=states, unverified=is_unverified)
+
+    def _may_have_undeclared_checkouts(self) -> bool:
+        bindings = self.bindings
+        return self.prefixes() is None and bindings is not None and not _query(bindings.has_only_reusable_tokens)
 
     def _read_token(self, request: outside.ReadPayments, token: str) -> outside.PaymentState | None:
         prefixes = self.prefixes()
         if prefixes is None:
             try:
                 return self.read_token(request.order_id, token) if request.is_abandoned else None
-            except LookupError:  # the adapter knows only the references that it has returned
+            except (Transient, UnreturnedPayment):
+                raise
+            except Exception:  # noqa: BLE001 - the adapter may accept only its own references, and may quote the token
                 return None
         if not token.startswith(prefixes):
             return None
@@ -82,14 +100,14 @@ class CheckoutPayments:
 
     def _belongs_to_another(self, payment: str, order_id: str) -> bool:
         bindings = self.bindings
-        return bindings is not None and _owner(lambda: bindings.orders_of([payment]).get(payment, order_id)) != order_id
+        return bindings is not None and _query(lambda: bindings.orders_of([payment]).get(payment, order_id)) != order_id
 
     def _claim(self, payment: str, order_id: str) -> bool:
         bindings = self.bindings
-        return bindings is None or _owner(lambda: bindings.bind(payment, order_id)) == order_id
+        return bindings is None or _query(lambda: bindings.bind(payment, order_id)) == order_id
 
 
-def _owner(query: Callable[[], str]) -> str:
+def _query(query: Callable[[], T]) -> T:
     """Run the query. After a database failure, the worker retries without counting an outage at the provider."""
     try:
         return run_blocking(query)

@@ -61,7 +61,7 @@ def describe(service: Service, path: str) -> ProviderDescription:
 def _loading(service: str, path: str) -> Iterator[None]:
     try:
         yield
-    except Exception as error:  # third-party code can raise anything
+    except (Exception, SystemExit) as error:  # third-party code can raise anything
         reason = str(error) if isinstance(error, Misconfigured) else f"{type(error).__name__}: {error}"
         raise Misconfigured(f"{service}_service: {path} cannot be loaded: {reason}") from error
 

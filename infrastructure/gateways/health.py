@@ -14,7 +14,7 @@ from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import SYNC_REQUIRED, auth_headers, require_payment_sync
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.http_endpoints import NOT_OFFERED
+from orderwright.infrastructure.gateways.http_endpoints import NO_HEALTH_CHECK
 from orderwright.infrastructure.gateways.provider import AdapterContext, ProviderDescription
 from orderwright.infrastructure.gateways.responses import Health
 
@@ -23,18 +23,23 @@ class NoHealthCheck(Transient):
     """The service responds, but does not implement `GET /healthz`."""
 
 
+class HealthCheckForbidden(Misconfigured):
+    """The service answers `GET /healthz` with status 403, because it rejects either the token or only that path."""
+
+
 def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> Health:
     """Call `GET /healthz`. Raise `Misconfigured` if authentication fails, or `Transient` on other failures."""
     with closing(ConnectionPool(url, threads=1, deadline_s=timeout_s, headers=headers)) as pool:
         response = pool.get("/healthz")
     if response.status in {401, 403}:
-        raise Misconfigured(
+        rejection = HealthCheckForbidden if response.status == 403 else Misconfigured
+        raise rejection(
             "the service rejected the token: check `service_token`"
             if headers
             else "the service requires a token: set `service_token`"
         )
     if response.status != 200:
-        error = NoHealthCheck if response.status in NOT_OFFERED else Transient
+        error = NoHealthCheck if response.status in NO_HEALTH_CHECK else Transient
         raise error(f"the health check returned status {response.status}")
     return Health.parse(response.body)
 

@@ -10,10 +10,11 @@ from datetime import UTC, datetime
 from msgspec.structs import replace
 
 from orderwright.domain import id_encoding, outside
-from orderwright.domain.errors import Poison, Unavailable
+from orderwright.domain.errors import Unavailable
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import http_endpoints, requests
+from orderwright.infrastructure.gateways.checkout_payments import UnreturnedPayment
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
 from orderwright.infrastructure.gateways.responses import CHECKOUT_STATE, Health
 
@@ -42,7 +43,7 @@ class HttpPaymentGateway(_HttpAdapter):
         """Return the prefixes that the service declares in its health check, or None. The first answer is kept."""
         if self._health is None:
             response = self._pool.get("/healthz")
-            if response.status != 200 and response.status not in http_endpoints.NOT_OFFERED:
+            if response.status != 200 and response.status not in http_endpoints.NO_HEALTH_CHECK:
                 raise Unavailable(f"the health check returned status {response.status}")
             self._health = Health.parse(response.body)
         prefixes = self._health.checkout_prefixes
@@ -61,7 +62,7 @@ class HttpPaymentGateway(_HttpAdapter):
         state = parse(response, http_endpoints.PAYMENT_STATE.response_type).to_domain(token)
         refunded = sum(refund.amount.amount for refund in state.refunds if refund.status != "failed")
         if state.capturable or state.captured.amount > refunded:
-            raise Poison(
+            raise UnreturnedPayment(
                 "the token of this cancelled order names a payment that holds money. Unless it pays for another order, "
                 "refund or void it at the provider, then retry this step. Workers do this themselves if the service "
                 "declares `checkout_prefixes`"

@@ -38,6 +38,8 @@ class ExpectedError(NamedTuple):
 UNKNOWN_KEY = ExpectedError(
     404, "unknown_key", "Unknown idempotency key. Only this error code allows Orderwright to resend the request"
 )
+NO_HEALTH_CHECK = frozenset({*range(201, 401), 403, 404, 405, 501})
+"""The statuses of a working service that lacks our `GET /healthz`. An API gateway may answer an unknown path with 403."""
 NOT_OFFERED = frozenset({404, 405, 501})
 """Statuses which indicate that the service does not implement an operation."""
 NOT_SCANNED = ExpectedError(409, "not_accepted", "The parcel has shipped, but the carrier has not scanned it yet")

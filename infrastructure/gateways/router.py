@@ -176,7 +176,7 @@ class GatewayRouter:
         found = {reference: read(request.order_id, reference) for reference in request.references}
         states = {reference: state for reference, state in found.items() if state is not None}
         if self.checkouts:
-            states = self.checkouts.with_tokens(request, states)
+            return self.checkouts.with_tokens(request, states)
         return outside.PaymentStates(states=states)
 
     def _assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:

@@ -17,7 +17,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Unavailable
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import auth_headers
-from orderwright.infrastructure.gateways.health import NoHealthCheck, health, mode
+from orderwright.infrastructure.gateways.health import HealthCheckForbidden, NoHealthCheck, health, mode
 
 _Kind = Literal["simulated", "live", "real", "unknown"]
 """A "live" service has reported that mode. `providers.live_connections` recognizes the keys of built-in providers."""
@@ -127,7 +127,7 @@ def _kind(name: Service, choice: str, settings: Settings) -> _Kind:
         return "simulated" if os.path.exists(settings.data_dir / DEV_LOCK_FILE) else "unknown"  # noqa: PTH110 - it never raises
     try:
         return _reported_kind(name, choice, settings)
-    except NoHealthCheck:
+    except (NoHealthCheck, HealthCheckForbidden):
         return "real"
     except OrderwrightError:
         return "unknown"

@@ -7,6 +7,11 @@ from orderwright.infrastructure.postgres.database import Database
 
 _ORDERS_OF = "SELECT payment, order_id FROM payment_bindings WHERE payment = ANY (%s)"
 _BIND = "INSERT INTO payment_bindings (payment, order_id) VALUES (%s, %s) ON CONFLICT DO NOTHING"
+_ONLY_REUSABLE = """
+    SELECT coalesce(NOT bool_or(data ?| '{taken,one_use}'), false)
+    FROM (SELECT data FROM events WHERE type = 'Authorized' ORDER BY position DESC LIMIT 1000) AS latest
+    WHERE data ->> 'reference' <> ''
+"""
 _INSTALLATION = "SELECT id, legacy_keys, shared_payments FROM installation"
 
 
@@ -24,6 +29,9 @@ class PostgresPaymentBindings:
         while (owner := self.orders_of([payment]).get(payment)) is None:
             self._database.execute(_BIND, [payment, order_id])
         return owner
+
+    def has_only_reusable_tokens(self) -> bool:
+        return bool(self._database.rows(_ONLY_REUSABLE, prepare=False)[0][0])
 
     def installation(self) -> InstallationRecord:
         [(installation_id, legacy_keys, shared_payments)] = self._database.rows(_INSTALLATION)

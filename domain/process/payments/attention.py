@@ -119,13 +119,14 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
             actions=tuple(actions),
         )
     is_cancelled = view.order.cancelled and not view.has_unshipped_goods()
-    if is_cancelled and is_unverified(view) and not payment.references():  # the order has no recorded payment
+    was_declined_unverified = is_cancelled and is_unverified(view) and not payment.references()
+    if was_declined_unverified or payment.has_unverified_token:
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key="unverified-payment",
             tag="payment not verified",
             problem="The order was cancelled, but its checkout payment could not be verified and was not refunded",
-            action="Refund any payment at the payment provider, then dismiss this item.",
+            action="Refund any payment at the payment provider, unless another order uses it. Then dismiss this item.",
             actions=(dismiss_action(view, "unverified-payment"),),
         )
 

@@ -66,7 +66,7 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
             f"the payment provider has no payment {current} for this order: check the account and its mode "
             "(test or live)"
         )
-    changes = compare(view, response.states, context.now)
+    changes = compare(view, response.states, context.now, unverified=response.unverified)
     unchanged = payments.PaymentSynced(unused=view.payment.unused, at=context.now)
     if key.part == WHILE_PICKING and [event for _, events in changes for event in events] == [unchanged]:
         return StepResult(again_after=LIST_RECHECK)
@@ -107,7 +107,9 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
     return StepResult(changes=request_sync(view, reason, context))
 
 
-def compare(view: OrderView, states: Mapping[str, outside.PaymentState], now: datetime) -> Changes:
+def compare(
+    view: OrderView, states: Mapping[str, outside.PaymentState], now: datetime, *, unverified: bool = False
+) -> Changes:
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
     before = view.payment
     stream = payment_stream(view.order_id)
@@ -120,7 +122,7 @@ def compare(view: OrderView, states: Mapping[str, outside.PaymentState], now: da
         events += found
     # While an operation is pending, keep the earlier list of unused payments. Another sync follows its result.
     unused = before.unused if before.open else tuple(_unused_payments(view, states))
-    events.append(payments.PaymentSynced(unused=unused, at=now))
+    events.append(payments.PaymentSynced(unused=unused, unverified=unverified, at=now))
     commands: list[PlaceHold | ReleaseHold] = []
     # Only new money releases a hold, so a payment that keeps being declined cannot cause a loop.
     new_money = view.payment.external_captures != before.external_captures or set(unused) - set(before.unused)

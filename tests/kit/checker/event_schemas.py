@@ -588,6 +588,7 @@ SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
+SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6, 7: SHAPES_7}
 META = {
     "command_id": "nonblank",

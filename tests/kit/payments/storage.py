@@ -48,5 +48,8 @@ class Bindings(set):
         self.add(payment)
         return order_id
 
+    def has_only_reusable_tokens(self):
+        return False
+
     def installation(self):
         return InstallationRecord(id="test")

@@ -6,6 +6,7 @@ import shlex
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 from importlib import import_module
+from importlib.resources import files
 
 import pytest
 from msgspec.structs import replace
@@ -95,6 +96,10 @@ def kept(payment):
     return payment["capturable"] + payment["captured"] - sum(refund["amount"] for refund in payment["refunds"])
 
 
+def listed(pipeline):
+    return [order_id for (order_id,) in execute(pipeline.database_url, "SELECT order_id FROM attention_items_v1")]
+
+
 def cli(line, settings=()):
     variables = {
         f"ORDERWRIGHT_{name.upper()}": value if isinstance(value, str) else json.dumps(value)
@@ -152,12 +157,31 @@ def test_a_second_order_neither_uses_nor_refunds_the_payment_of_the_first(pipeli
 
 
 @pytest.mark.parametrize("is_declared", [False])
-def test_an_adapter_that_declares_nothing_need_not_know_a_token(pipeline, adapter):
-    adapter.read_payment = lambda _order_id, reference: {}[reference]
-    pipeline.client.submit(order("o1", "tok_saved_card"))
-    pipeline.client.execute(c.CancelOrder("o1"))
+@pytest.mark.parametrize("has_checkout", [True, False])
+@pytest.mark.usefixtures("is_declared")
+def test_staff_check_an_unreadable_token_unless_the_shop_charges_saved_cards(request, adapter, server, has_checkout):
+    authorize, read = adapter.authorize, adapter.read_payment
+    errors = {"key": KeyError, "value": ValueError, "poison": adapters.Poison, "sdk": OSError}
+
+    def read_reference(order_id, reference):
+        if order_id in errors:
+            raise errors[order_id](reference)
+        return read(order_id, reference)
+
+    def is_listed(order_id):
+        pipeline.client.submit(order(order_id, "tok_unknown"))
+        pipeline.client.execute(c.CancelOrder(order_id))
+        pipeline.run_until_idle()
+        assert pipeline.client.get_order(order_id).outcome == "cancelled"
+        return order_id in listed(pipeline)
+
+    adapter.read_payment = read_reference
+    adapter.authorize = lambda call: replace(authorize(call), one_use=has_checkout)
+    pipeline = request.getfixturevalue("pipeline")
+    assert is_listed("first")  # no order shows yet how the customers pay
+    pipeline.client.submit(order("shipped", server.account.checkout(TOTAL, captured=False)["id"]))
     pipeline.run_until_idle()
-    assert pipeline.client.get_order("o1").outcome == "cancelled"
+    assert {is_listed(name) for name in ("none", *errors)} == {has_checkout}
 
 
 @pytest.mark.parametrize("is_declared", [False])
@@ -167,9 +191,26 @@ def test_a_sync_refunds_an_order_that_closed_without_knowing_its_payment(pipelin
     pipeline.client.execute(c.CancelOrder("o1"))
     pipeline.run_until_idle()
     server.account.payments[payment["id"]] = payment
+    assert listed(pipeline) == ["o1"]
     assert cli("payments sync o1").exit_code == 0
     pipeline.run_until_idle()
+    assert listed(pipeline) == []
     assert kept(payment) == 0
+
+
+@pytest.mark.parametrize("is_declared", [False])
+def test_the_migration_protects_and_keeps_checking_the_payment_of_a_stored_order(request, orderwright_settings, server):
+    orderwright_settings["warehouse_service"] = "manual"
+    pipeline = request.getfixturevalue("pipeline")
+    payment = server.account.checkout(TOTAL)
+    pipeline.client.submit(order("stored", payment["id"]))
+    pipeline.run_until_idle()
+    url = pipeline.database_url
+    [job] = execute(url, "DELETE FROM step_runs WHERE step = 'sync' RETURNING order_id, part, ordinal")
+    execute(url, "DELETE FROM payment_bindings")
+    execute(url, files("orderwright.migrations").joinpath("0092_stored_payments.sql").read_text())
+    assert execute(url, "SELECT order_id, part, ordinal FROM step_runs WHERE step = 'sync'") == [job]
+    assert execute(url, "SELECT payment, order_id FROM payment_bindings") == [(payment["id"], "stored")]
 
 
 def test_waiting_orders_show_their_payments_and_ship_later(pipeline, server):
@@ -233,6 +274,12 @@ def test_a_process_without_the_package_accepts_orders():
     without = gateway({"payment_service": "not_installed:PROVIDER"})
     without.validate_payment(adapters.Money(amount=1, currency="EUR"), "anything")
     assert without.payment_provider() is None
+
+
+def test_a_process_accepts_orders_if_the_adapter_module_exits_on_import(tmp_path, monkeypatch):
+    (tmp_path / "needs_key.py").write_text("raise SystemExit('only the workers have the API key')")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert gateway({"payment_service": "needs_key:gateway"}).payment_provider() is None
 
 
 def test_the_fixture_refuses_a_live_adapter(request, orderwright_settings, server):

@@ -23,7 +23,7 @@ VOID = VoidPayment(key="o1:void:1", authorization="payment-1")
 
 @pytest.fixture
 def service():
-    """A payment service that answers from `bodies`, by path. The body None gives status 503."""
+    """A payment service that answers from `bodies`, by path. The body None gives status 503, and a number that status."""
     service = SimpleNamespace(bodies={"/payments/authorizations/tr_1": PAID}, requests=[])
 
     @Request.application
@@ -31,6 +31,8 @@ def service():
         if request.path != "/healthz":
             service.requests.append(request.full_path)
         body = service.bodies.get(request.path, {"error": "not_found"})
+        if isinstance(body, int):
+            return Response(status=body)
         status = 503 if body is None else 404 if "error" in body else 200
         return Response(json.dumps(body), status, content_type="application/json")
 
@@ -63,6 +65,14 @@ def test_only_declared_tokens_are_read_even_if_the_service_starts_after_the_work
     service.bodies["/healthz"] = {"mode": "an invalid one", "checkout_prefixes": ["tr_"]}
     assert read(router, "card_1", "tr_1", "tr_2") == {"tr_1": "payment-1"}
     assert service.requests == [f"/payments/authorizations/{token}?order_id=o1" for token in ("tr_1", "tr_2")]
+
+
+@pytest.mark.parametrize("status", [204, 302, 400, 403, 404])
+def test_a_service_without_the_health_check_declares_nothing_and_is_still_called(service, status):
+    service.bodies |= {"/healthz": status, "/payments/voids": {"result": "voided", "reference": "void-1"}}
+    router = service.router(carrier_service=SIMULATED)
+    assert read(router, "tr_1") == {}
+    assert router.call(VOID, inquire_first=False).reference == "void-1"
 
 
 def test_declared_tokens_require_the_payment_sync(service):
