@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.payments.payment_link import payment_link
@@ -100,7 +99,7 @@ class AttentionQuery:
         """Return the number of items of each kind that has any."""
         counts = self.models.attention_counts(stalled=self.stall() is not None)
         counts[Kind.OVERDUE_DELIVERY] = len(self.overdue().items(self.models))
-        counts[Kind.BREAKER] = len(self._tripped_or_forced()) + len(self.breakers.outages())
+        counts[Kind.BREAKER] = len(self.breakers.tripped_or_forced()) + len(self.breakers.outages())
         return {kind: counts[kind] for kind in Kind if counts.get(kind)}
 
     def lag_s(self) -> float:
@@ -144,9 +143,6 @@ class AttentionQuery:
         link = payment_link(self.payment_url, row.order_id, due)
         return row._replace(action=Text(row.action, f" The customer can pay at {link}"))
 
-    def _tripped_or_forced(self) -> list[BreakerView]:
-        return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
-
     def _outage_items(self) -> Iterator[AttentionItem]:
         for name, outage in self.breakers.outages().items():
             service = _service_name(name)
@@ -165,7 +161,7 @@ class AttentionQuery:
             )
 
     def _breaker_items(self) -> Iterator[AttentionItem]:
-        for breaker in self._tripped_or_forced():
+        for breaker in self.breakers.tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
             prefix, _, subject = name.partition(":")

@@ -70,6 +70,12 @@ class BreakerControl:
             names = sorted(self._names | {name for name, row in breakers.items() if row.forced or row.is_limited()})
         return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
 
+    def tripped_or_forced(self) -> list[BreakerView]:
+        """Return the breakers that are not closed, or that an operator has forced. Normally, this takes one query."""
+        now, breakers = self.store.read()
+        views = [self._view(row, now) for _, row in sorted(breakers.items()) if row.forced or row.is_limited()]
+        return [view for view in views if view.forced or view.state is not State.CLOSED]
+
     def outages(self) -> dict[str, Outage]:
         """Return the outages that affect too few orders to open the service's breaker."""
         now, breakers = self.store.read()

@@ -4,18 +4,28 @@ A check is skipped if one that it depends on has failed, so that each cause is r
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import Future
 from dataclasses import dataclass
+from threading import Thread
 
+from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.doctor import etcd, installation
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.user_calls.failures import format_frames, is_interrupt
 from orderwright.domain.errors import OrderwrightError
 
+log = get_logger()
+
 Check = Callable[[], Iterable[Finding]]
+RunCheck = Callable[[str, Check], list[Finding]]
+
+SERVICE_TIMEOUT_S = 60.0
 _FIXES = {  # the remedy if a check raises an error
     "etcd": "check ORDERWRIGHT_COORDINATION_URL",
     "database": "start PostgreSQL, or check DATABASE_URL",
     "migrations": "apply the migrations with `orderwright migrate up`",
     "broker": "start the broker, or check ORDERWRIGHT_BROKER_URL",
+    "startup": "correct this before you start or restart `orderwright run`",
     "outbox": "check outbox_url and your application's database",
 }
 
@@ -25,8 +35,13 @@ class Checks:
     """The checks, bound to their adapters. `full_scans` read every event and run only with `verify_all`."""
 
     verify_all: bool
-    simulated_services: Callable[[], Finding]
-    services: Check
+    simulated_services: Check
+    required_settings: Check
+    gateway: Check
+    services: Mapping[str, Check]
+    """Whether each service responds and accepts the credentials, by service name."""
+    permissions: Mapping[str, Check]
+    """The same checks, extended by the permissions of the key. They make many requests."""
     etcd: Check
     database: Check
     migrations: Check
@@ -39,41 +54,76 @@ class Checks:
     full_scans: Mapping[str, Check]
 
 
-def examine(checks: Checks) -> Iterator[Finding]:
+def run_check(name: str, check: Check) -> list[Finding]:
+    """Return the findings of a check. An exception becomes a failed finding.
+
+    The message of an unexpected exception is neither reported nor logged, because it can contain personal data or
+    secrets.
+    """
+    findings: list[Finding] = []
+    fix = _FIXES.get(name, "run `orderwright doctor`, and see its log output for the cause")
+    try:
+        findings.extend(check())
+    except OrderwrightError as error:
+        findings.append(Finding.fail(name, str(error), fix=fix))
+    except BaseException as error:  # the shop's code can raise anything, even SystemExit
+        if is_interrupt(error):
+            raise
+        log.error("a health check raised an exception", name=name, exception=format_frames(error))  # noqa: TRY400
+        findings.append(Finding.fail(name, f"the check raised {type(error).__name__}", fix=fix))
+    return findings
+
+
+def examine(checks: Checks, run: RunCheck = run_check) -> Iterator[Finding]:
     """Run the checks in dependency order, so that the first failure is the root cause."""
     yield installation.python()
-    simulation = checks.simulated_services()
-    yield simulation
-    if simulation.state != "fail":  # otherwise, no process may connect to a live provider
-        yield from checks.services()
-    cluster = list(_run_check("etcd", checks.etcd))
+    yield from _examine_services(checks, lambda name, check: run(name, _with_timeout(name, check)))
+    cluster = run("etcd", checks.etcd)
     yield from cluster
-    has_quorum = not any(finding.state == "fail" and finding.check == etcd.CHECK for finding in cluster)
-    server = list(_run_check("database", checks.database))
-    yield from server
-    if any(finding.state == "fail" and finding.check == "database" for finding in server):
-        return
-    applied = list(_run_check("migrations", checks.migrations))
-    yield from applied
-    if any(finding.state == "fail" for finding in applied):
-        return
-    schema = list(_run_check("schema", checks.schema))
-    yield from schema
-    if any(finding.state == "fail" and finding.check == "schema" for finding in schema):
-        return
-    yield from _run_check("broker", checks.broker)
-    if has_quorum:
-        yield from _run_check("etcd epochs", checks.etcd_epochs)
-        yield from _run_check("settings", checks.settings)
+    for name, check in (("database", checks.database), ("migrations", checks.migrations), ("schema", checks.schema)):
+        findings = run(name, check)
+        yield from findings
+        if _has_failed(name, findings):
+            return
+    yield from run("broker", checks.broker)
+    if not _has_failed(etcd.CHECK, cluster):
+        yield from run("etcd epochs", checks.etcd_epochs)
+        yield from run("settings", checks.settings)
     for name, check in checks.data.items():
-        yield from _run_check(name, check)
+        yield from run(name, check)
     if checks.verify_all:
         for name, check in checks.full_scans.items():
-            yield from _run_check(name, check)
+            yield from run(name, check)
 
 
-def _run_check(name: str, check: Check) -> Iterator[Finding]:
-    try:
-        yield from check()
-    except OrderwrightError as error:
-        yield Finding.fail(name, str(error), fix=_FIXES.get(name, "see the log output of this command for the cause"))
+def _examine_services(checks: Checks, run: RunCheck) -> Iterator[Finding]:
+    simulation = run("simulated services", checks.simulated_services)
+    yield from simulation
+    if _has_failed("simulated services", simulation):  # no process may connect to a live provider
+        return
+    yield from run("required settings", checks.required_settings)
+    yield from run("gateway", checks.gateway)
+    for name, check in checks.services.items():
+        findings = run(f"{name} service", check)
+        if name in checks.permissions and not _has_failed(f"{name} service", findings):
+            findings = run(f"{name} permissions", checks.permissions[name])
+        yield from findings
+
+
+def _has_failed(name: str, findings: Iterable[Finding]) -> bool:
+    return any(finding.state == "fail" and finding.check == name for finding in findings)
+
+
+def _with_timeout(name: str, check: Check) -> Check:
+    """Limit the wait for a check that calls a provider, whose adapter may never return."""
+
+    def run() -> list[Finding]:
+        result: Future[list[Finding]] = Future()
+        Thread(target=lambda: result.set_result(run_check(name, check)), name="health-check", daemon=True).start()
+        try:
+            return result.result(SERVICE_TIMEOUT_S)
+        except TimeoutError:
+            why = f"the check did not finish within {SERVICE_TIMEOUT_S:g} s"
+            return [Finding.fail(name, why, fix="check the provider's status and the timeouts of its adapter")]
+
+    return run

@@ -27,6 +27,7 @@ _TITLES = {
     "sent anyway": "shipped after cancellation",
     "sent, not paid": "shipped, not paid",
     "shortfalls": "payment shortfalls",
+    "stopped": "running processes",
     "streams": "event streams",
     "work": "jobs",
     "work list": "job queue",

@@ -2,7 +2,7 @@
 
 import platform
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol, assert_never
 
 from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize, summarize_migrations
@@ -20,13 +20,12 @@ MAX_LAG_S = 30.0
 MAX_QUEUE_DEPTH = 10_000
 
 
-class ServiceProbe(Protocol):
-    """Health checks of external services. `gateway_services` lists those that are reached through `gateway_url`."""
+class GatewayProbe(Protocol):
+    """The health check of `gateway_url`. `gateway_services` lists the services that use this URL."""
 
     @property
     def gateway_services(self) -> Sequence[str]: ...
     def gateway_error(self) -> str | None: ...
-    def check_services(self) -> Iterable[health_queries.ServiceHealth]: ...
 
 
 def python() -> Finding:
@@ -36,17 +35,21 @@ def python() -> Finding:
 
 
 def required_settings(missing: Sequence[str]) -> Iterator[Finding]:
-    """List all missing settings in one finding. It only warns, because `doctor` may lack the workers' settings."""
+    """List all missing settings in one finding. The startup check fails for those that `run` needs."""
     if missing:
         fix = "add them to the settings file (docs/reference/settings.md), or create one with `orderwright init`"
         yield Finding.warn("required settings", f"missing: {'; '.join(missing)}", fix=fix)
 
 
-def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
-    """Check that the external services are reachable and accept the configured credentials."""
+def gateway(health: GatewayProbe, url: str | None) -> Iterator[Finding]:
+    """Check `gateway_url`, if a service uses it."""
     if health.gateway_services:
-        yield _gateway(health, gateway_url)
-    for service in health.check_services():
+        yield _gateway(health, url)
+
+
+def services(results: Iterable[health_queries.ServiceHealth]) -> Iterator[Finding]:
+    """Report whether the external services are reachable and accept the configured credentials."""
+    for service in results:
         why = service.error or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
         warehouse = service.name.partition(":")[2]
         setting = f"the entry of {warehouse} in the warehouses" if warehouse else f"the {service.name}_service"
@@ -82,7 +85,7 @@ def _strip_credentials(choice: str) -> str:
     return f"{scheme}://{rest.rpartition('@')[2]}" if separator else choice
 
 
-def _gateway(health: ServiceProbe, url: str | None) -> Finding:
+def _gateway(health: GatewayProbe, url: str | None) -> Finding:
     if not url:
         why = "the setting gateway_url is not set, so no worker can start with this configuration"
         fix = "set the required settings above, or ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`"
@@ -187,7 +190,11 @@ def schema(defects: Sequence[SchemaDefect]) -> Iterator[Finding]:
 def broker(status: health_queries.BrokerStatus, kind: str) -> Iterator[Finding]:
     """Check that the broker connection is secure and that all queues exist and have no large backlog."""
     yield from _connection_security(status)
-    depths = status.depths()
+    yield from queues(status.depths(), kind)
+
+
+def queues(depths: Mapping[str, int | None], kind: str) -> Iterator[Finding]:
+    """Check the number of messages in each of these queues. None means that the queue is missing."""
     missing = [queue for queue, depth in depths.items() if depth is None]
     full = [f"{queue} holds {depth} messages" for queue, depth in depths.items() if (depth or 0) > MAX_QUEUE_DEPTH]
     waiting = sum(depth or 0 for depth in depths.values())
@@ -202,7 +209,7 @@ def broker(status: health_queries.BrokerStatus, kind: str) -> Iterator[Finding]:
         yield Finding.warn("broker", why, fix=fix)
     else:
         yield Finding.ok("broker", f"{kind}: {len(depths)} queues, {waiting} messages")
-    if depths[DEAD_QUEUE]:
+    if depths.get(DEAD_QUEUE):
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
         fix = "start `orderwright dlq-consumer` to store these messages as dead letters"
         yield Finding.warn("dead messages", why, fix=fix)
@@ -218,15 +225,23 @@ def _connection_security(status: health_queries.BrokerStatus) -> Iterator[Findin
         yield Finding.warn("broker user", why, fix=fix)
 
 
-def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> Iterator[Finding]:
-    """Check that no projection has stopped, is lagging or lacks a projector."""
-    without_projector = unassigned(statuses, leases)
+def projectors(statuses: Sequence[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> Iterator[Finding]:
+    """Report only the custom projections that lack a projector."""
+    for name in unassigned([status for status in statuses if status.state != "stopped"], leases):
+        yield Finding.warn(f"projection {name}", NO_PROJECTOR, fix=RESTART_ADVICE)
+
+
+def projections(
+    statuses: Sequence[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]] | None = None
+) -> Iterator[Finding]:
+    """Check that no projection has stopped or is lagging and, if `leases` is given, that none lacks a projector."""
+    without_projector = {finding.check: finding for finding in projectors(statuses, leases)} if leases else {}
     for status in statuses:
         name = f"projection {status.name}"
         if status.state == "stopped":
             yield Finding.fail(name, status.reason, fix=_fix_for_stopped(status))
-        elif status.name in without_projector:
-            yield Finding.warn(name, NO_PROJECTOR, fix=RESTART_ADVICE)
+        elif name in without_projector:
+            yield without_projector[name]
         elif status.lag_s > MAX_LAG_S and status.wanted is not None:
             why = (
                 f"{status.lag_s:.0f} s behind while changing from {status.partitions} to {status.wanted} partitions "
@@ -248,6 +263,8 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
 def _fix_for_stopped(status: ProjectionStatus) -> str:
     if status.built_in:
         return f"rebuild the read model with `orderwright replay {status.name}`"
+    if status.version is None:
+        return f"create its tables with `orderwright replay {status.name}` as the database owner"
     if status.traceback:
         return f"fix the handler and restart the projector; see `orderwright projections status {status.name}`"
     return f"restart the projector with version {status.version} of {status.name}"

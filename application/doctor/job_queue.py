@@ -25,8 +25,15 @@ def examine(
 ) -> Iterator[Finding]:
     """Run the checks. Jobs blocked by a breaker or a paused step are not overdue: more workers would not help."""
     yield _processes(diagnosis.processes())
-    blocked = [breaker.dependency for breaker in control.view() if breaker.state is not State.CLOSED]
+    blocked = [breaker.dependency for breaker in control.tripped_or_forced() if breaker.state is not State.CLOSED]
     yield from _backlog(diagnosis, jobs_not_calling(blocked, STEPS - live().paused))
+
+
+def stopped(diagnosis: JobDiagnosis) -> Iterator[Finding]:
+    """Fail if no process is running, unless the installation has yet to start for the first time."""
+    if diagnosis.is_stopped():
+        why = "Orderwright has run on this database before, but no process is running now"
+        yield Finding.fail("stopped", why, fix="start `orderwright run` or its service, and read its log if it exits")
 
 
 def allocation(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:

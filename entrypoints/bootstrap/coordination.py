@@ -164,7 +164,8 @@ class LiveSettings(DatabaseBackedFactory):
         """Return the shared watcher, which tracks changes until shutdown."""
         watcher = SettingsWatcher(self.store(), self.effective, self.cache())
         self._exit_stack.callback(watcher.stop)
-        watcher.start()
+        if not self._is_dry_run:
+            watcher.start()
         return watcher
 
     def current(self) -> EffectiveSettings:

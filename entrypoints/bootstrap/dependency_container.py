@@ -35,16 +35,19 @@ class Runtime:
     """Holds all components. They connect on first use and close in reverse order, the embedded database last.
 
     Methods marked `@once` return a shared object. All other factories create a new one on each call.
+
+    With `is_dry_run`, roles are built only to validate the settings, so building them creates no queues, tables or files.
     """
 
-    def __init__(self, settings: Settings, *, parent: "Runtime | None" = None) -> None:
+    def __init__(self, settings: Settings, *, parent: "Runtime | None" = None, is_dry_run: bool = False) -> None:
         exit_stack = self._exit_stack = ExitStack()
         self.settings = settings
+        self.is_dry_run = is_dry_run
         self.storage = Storage(settings, exit_stack)
         if parent is None:
             self.monitoring = Monitoring(settings, exit_stack)
-            self.messaging = Messaging(settings, self.storage, exit_stack)
-            self.live_settings = LiveSettings(settings, self.storage, exit_stack)
+            self.messaging = Messaging(settings, self.storage, exit_stack, is_dry_run=is_dry_run)
+            self.live_settings = LiveSettings(settings, self.storage, exit_stack, is_dry_run=is_dry_run)
             self.breakers = BreakerFactory(settings, self.storage, self.live_settings)
         else:
             self.storage.max_idle_s = parent.storage.max_idle_s
@@ -87,7 +90,7 @@ class Runtime:
         It closes with this one, and shares what is never held for long: the metrics and the tracer, the wake-up
         publisher, the live settings and the circuit breakers' pool.
         """
-        return self._exit_stack.enter_context(Runtime(self.settings, parent=self))
+        return self._exit_stack.enter_context(Runtime(self.settings, parent=self, is_dry_run=self.is_dry_run))
 
     def heartbeat(self, process_type: str, child: int = 0) -> Heartbeat | NullHeartbeat:
         """Create the process's heartbeat file for liveness checks. It is removed on close."""

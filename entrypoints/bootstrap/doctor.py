@@ -1,13 +1,17 @@
 """Connect the health checks to what they inspect, for `orderwright doctor` and for the process that sends alerts."""
 
-from collections.abc import Callable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
+    Check,
     Checks,
     backups,
     encryption,
@@ -23,9 +27,13 @@ from orderwright.application.doctor import (
     stuck_orders,
 )
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.health_queries import ServiceHealth
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.messaging.admin import STEP_QUEUES
 from orderwright.infrastructure.postgres.backup_status import read_backup_status
 
 if TYPE_CHECKING:
@@ -36,6 +44,7 @@ if TYPE_CHECKING:
 def health_checks(
     runtime: Runtime,
     *,
+    startup: Check = tuple,
     verify_all: bool = False,
     on_progress: Callable[[int, int], object] = lambda _done, _total: None,
 ) -> Checks:
@@ -44,27 +53,31 @@ def health_checks(
     embedded = settings.database_url is None
     return Checks(
         verify_all=verify_all,
-        simulated_services=lambda: installation.simulated_services(runtime.gateway.simulated_services()),
-        services=lambda: [
-            *installation.required_settings(runtime.gateway.missing_settings()),
-            *installation.services(runtime.gateway, settings.gateway_url),
-        ],
+        simulated_services=lambda: [installation.simulated_services(runtime.gateway.simulated_services())],
+        required_settings=lambda: installation.required_settings(runtime.gateway.missing_settings()),
+        gateway=lambda: installation.gateway(runtime.gateway, settings.gateway_url),
+        services={name: _service(check) for name, check in runtime.gateway.service_checks(permissions=False).items()},
+        permissions={
+            provider.service: _service(runtime.gateway.service_checks(permissions=True)[provider.service])
+            for provider in providers.PROVIDERS
+            if provider.permissions and provider.is_selected(settings)
+        },
         etcd=lambda: etcd.check_cluster(runtime.coordination.cluster()),
         database=lambda: installation.database(
             storage.diagnosis(), storage.pooler, embedded=embedded, durable_storage=settings.durable_storage
         ),
         migrations=lambda: installation.migrations(storage.migrations().check(), storage.diagnosis()),
         schema=lambda: installation.schema(storage.migrations().defects()),
-        broker=lambda: installation.broker(
-            runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
-        ),
+        broker=lambda: installation.broker(runtime.broker_admin, _broker_kind(settings)),
         etcd_epochs=lambda: etcd.check_epochs(runtime.coordination.epoch_status()),
         settings=lambda: runtime_settings.examine(
             runtime.live_settings, uses_etcd=settings.coordination_url is not None
         ),
         data={
             "restore": lambda: postgres_safety.recent_restore(storage.store().restores.latest(), storage.store().now()),
-            "backups": lambda: backups.examine(read_backup_status(storage.dsn()), datetime.now(UTC)),
+            "backups": lambda: backups.examine(
+                read_backup_status(storage.shared_pool() or storage.dsn()), datetime.now(UTC)
+            ),
             "replica": lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
             "projections": lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
             integrity.SAMPLE_CHECK: lambda: [
@@ -101,6 +114,9 @@ def health_checks(
             ),
             shop_code.CHECK: lambda: shop_code.examine(storage.diagnosis().shop_code()),
             "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),
+            "startup": startup,
+            # This is last, so that processes that were started just before `doctor` have time to register.
+            "stopped": lambda: () if embedded else job_queue.stopped(storage.diagnosis()),
         },
         full_scans={
             "audit": lambda: stuck_orders.audit_all(
@@ -122,16 +138,53 @@ def _master_key(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
     return encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)
 
 
-def health_scanner(settings: Settings) -> "HealthScanner":
-    """Build a scanner that opens new connections for each scan."""
-    from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
+def _service(check: Callable[[], ServiceHealth]) -> Check:
+    return lambda: installation.services([check()])
 
-    @contextmanager
-    def connect() -> Iterator[ScanTarget]:
-        with Runtime(settings) as runtime:
-            yield ScanTarget(health_checks(runtime), runtime.alerts.database_directory)
 
-    return HealthScanner(connect, settings.data_dir)
+def _broker_kind(settings: Settings) -> str:
+    return settings.broker_url.get_secret_value().partition(":")[0]
+
+
+def health_scanner(runtime: Runtime, clock: Callable[[], float] = time.monotonic) -> "HealthScanner":
+    """Build a scanner whose frequent checks use the connections that `runtime` already has."""
+    from orderwright.workers.alerts.scanner import HealthScanner
+
+    runtime.storage.share_pool()
+    return HealthScanner(
+        partial(_scan_checks, runtime), runtime.settings.data_dir, runtime.alerts.database_directory, clock
+    )
+
+
+@contextmanager
+def _scan_checks(runtime: Runtime) -> Iterator[Checks]:
+    """Bind the checks of every scan to `runtime`, and the others to a runtime that closes after the scan.
+
+    The broker's and the projections' checks are divided, so that their expensive parts run only hourly.
+    """
+    from orderwright.workers.alerts.check_schedule import HOURLY_CHECKS
+
+    storage = runtime.storage
+
+    def queues(names: Iterable[str]) -> Iterator[Finding]:
+        publisher = runtime.messaging.shared_publisher()
+        return installation.queues({name: publisher.depth(name) for name in names}, _broker_kind(runtime.settings))
+
+    with Runtime(runtime.settings) as temporary:
+        temporary.storage.share_pool()
+        frequent = health_checks(runtime)
+        rare = health_checks(temporary)
+        data = {name: rare.data[name] if name in HOURLY_CHECKS else check for name, check in frequent.data.items()}
+        data["work"] = lambda: job_queue.examine(
+            storage.diagnosis(), runtime.queries.attention.breakers, runtime.live_settings.watcher().current
+        )
+        data["projections"] = lambda: installation.projections(storage.projections().status())
+        data["projectors"] = lambda: installation.projectors(
+            storage.projections().status(), temporary.coordination.held
+        )
+        data["step queues"] = lambda: queues(STEP_QUEUES)
+        del data["bottleneck"]  # it never reports a problem
+        yield replace(rare, database=frequent.database, broker=lambda: queues([INTAKE_QUEUE, DEAD_QUEUE]), data=data)
 
 
 def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> "AlertWorker":
@@ -143,6 +196,6 @@ def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> "A
         runtime.alerts,
         runtime.coordination.leases,
         hour=settings.alert_hour,
-        run_scan=health_scanner(settings).scan,
+        run_scan=health_scanner(runtime).scan,
         heartbeat=heartbeat,
     )

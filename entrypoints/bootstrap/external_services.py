@@ -88,6 +88,11 @@ class Gateway:
             return router
         return replace(router, guard=SimulationGuard(settings, services.unknown, _refuse_harmful_simulation))
 
+    def is_unconfigured(self) -> bool:
+        """Return whether the settings name no service at all, as on a host that only administers the database."""
+        choices = [getattr(self._settings, f"{name}_service") for name in providers.SERVICES]
+        return not self._settings.gateway_url and not any(choices)
+
     def missing_settings(self) -> list[str]:
         """Describe each required setting that has no value, with its valid values."""
         missing = [f"{setting.name} ({setting.choices})" for setting in missing_settings(self._settings)]
@@ -169,11 +174,11 @@ class Gateway:
 
         return mode(name, self._settings)
 
-    def check_services(self) -> "Iterator[ServiceHealth]":
-        """Check the health of each individually configured service."""
-        from orderwright.infrastructure.gateways.health import check_services
+    def service_checks(self, *, permissions: bool = True) -> "dict[str, Callable[[], ServiceHealth]]":
+        """Return the health check of each individually configured service, by name."""
+        from orderwright.infrastructure.gateways.health import service_checks
 
-        return check_services(self._settings)
+        return service_checks(self._settings, permissions=permissions)
 
     @property
     def gateway_services(self) -> Sequence[str]:

@@ -51,8 +51,9 @@ class Messaging(DatabaseBackedFactory):
         An unavailable broker does not prevent startup, because consumers declare the queues on every connect.
         """
         broker = self.broker()
-        with suppress(BrokerUnavailable):
-            broker.declare(QUEUES)
+        if not self._is_dry_run:
+            with suppress(BrokerUnavailable):
+                broker.declare(QUEUES)
         return broker
 
     @once
@@ -67,8 +68,9 @@ class Messaging(DatabaseBackedFactory):
     def wake_ups(self) -> WakeUps:
         """Return the shared wake-up publisher."""
         publisher = self.shared_publisher()
-        with suppress(BrokerUnavailable):
-            publisher.declare([*QUEUES, DEAD_QUEUE])
+        if not self._is_dry_run:
+            with suppress(BrokerUnavailable):
+                publisher.declare([*QUEUES, DEAD_QUEUE])
         return WakeUps(publisher)
 
     def wakeup_sender(self) -> SendWakeUps:

@@ -5,7 +5,7 @@ The library for each feature is imported only if the settings enable that featur
 
 import os
 from contextlib import ExitStack, nullcontext
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,7 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
-from orderwright.domain.errors import Misconfigured
+from orderwright.domain.errors import Misconfigured, OrderwrightError
 from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.provider import AdapterContext
@@ -52,6 +52,13 @@ class Monitoring:
             host, ports = parse_metrics_address(self._settings.metrics_address)
             self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
         return HeartbeatMetrics(heartbeat, process_type, self._registry)
+
+    def check_metrics_host(self) -> None:
+        """Raise `Misconfigured` if `serve_metrics` cannot use the host. A running process may occupy the ports."""
+        if self._settings.metrics_address:
+            from orderwright.infrastructure.monitoring.metrics_server import check_host
+
+            check_host(parse_metrics_address(self._settings.metrics_address)[0])
 
     def export(self, collector: "Collector") -> None:
         """Add further metrics to those that `serve_metrics` serves."""
@@ -110,7 +117,16 @@ class Alerts(DatabaseBackedFactory):
         """Return the store that records which alerts were sent."""
         from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 
-        return PostgresAlertState(self._storage.dsn())
+        return PostgresAlertState(self._storage.store().pool)
+
+    def are_deliverable(self) -> bool:
+        """Return whether an alert worker, in any process, has recently finished a scan and can send email."""
+        from orderwright.workers.alerts.throttling import decode_state, is_deliverable
+
+        try:
+            return is_deliverable(decode_state(self.state_store().read()), datetime.now(UTC))
+        except OrderwrightError:
+            return False
 
     def daily_stats(self, since: datetime, until: datetime) -> "DailyStats":
         """Return order and payment statistics for the period."""

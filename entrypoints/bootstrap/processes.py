@@ -142,7 +142,12 @@ def projector(
     projections = runtime.storage.projections()
     if partitions is not None:
         projections.partition(partitions)
-    return projections.projector(runtime.coordination.leases("projector"), heartbeat, runtime.storage.append_listener())
+    return projections.projector(
+        runtime.coordination.leases("projector"),
+        heartbeat,
+        runtime.storage.append_listener(),
+        creates_tables=not runtime.is_dry_run,
+    )
 
 
 def relay(runtime: "Runtime", heartbeat: HeartbeatPort | None = None, *, partitions: int | None = None) -> Relay:

@@ -15,6 +15,7 @@ from orderwright.application.projections.catalog import load_custom, require_tab
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres import projections
+from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.comparison import TableDiff, diff
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
@@ -32,11 +33,11 @@ class Projections:
     `paths` name the custom projections. `status` and `wait` do not import them, so monitoring needs no custom code.
     """
 
-    def __init__(self, dsn: str, *, direct: str, paths: Sequence[str] = ()) -> None:
+    def __init__(self, dsn: str, *, direct: str, paths: Sequence[str] = (), pool: Database | None = None) -> None:
         self._dsn = dsn
         self._direct = direct
         self._paths = paths
-        self.status = partial(projections.status, dsn)
+        self.status = partial(projections.status, pool or dsn)
         self.wait = partial(wait_for_position, dsn)
 
     def configured_names(self) -> list[str]:
@@ -59,10 +60,15 @@ class Projections:
                         pass
 
     def projector(
-        self, leases: LeaseManager, heartbeat: HeartbeatPort | None = None, listener: AppendListener | None = None
+        self,
+        leases: LeaseManager,
+        heartbeat: HeartbeatPort | None = None,
+        listener: AppendListener | None = None,
+        *,
+        creates_tables: bool = True,
     ) -> Projector:
         """Build a projector that updates the partitions for which it holds leases."""
-        for model in self._custom:
+        for model in self._custom if creates_tables else ():
             try:
                 install(self._dsn, model)
             except Misconfigured as error:  # a least-privilege role cannot create tables

@@ -215,7 +215,7 @@ class Queries:
         health = self._storage.store().shops.health()
         if not (health or self._settings.shops):
             return []
-        breakers = self._breakers.control().view(f"shop:{shop.name}" for shop in health)
+        breakers = self.attention.breakers.view(f"shop:{shop.name}" for shop in health)
         return statuses(self._settings.shops, health, breakers, self.now())
 
     @property

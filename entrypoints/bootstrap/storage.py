@@ -63,6 +63,7 @@ class Storage:
         self._settings = settings
         self._exit_stack = exit_stack
         self.max_idle_s = MAX_IDLE_S  # for pools that are polled or that no order needs
+        self._shares_pool = False
         self._server: EmbeddedPostgres | None = None
 
     @once
@@ -121,6 +122,14 @@ class Storage:
         )
         self._exit_stack.callback(store.close)
         return store
+
+    def share_pool(self) -> None:
+        """From now on, run health, status and read model queries on the event store's connections."""
+        self._shares_pool = True
+
+    def shared_pool(self) -> Database | None:
+        """Return the event store's pool, or None before `share_pool`."""
+        return self.store().pool if self._shares_pool else None
 
     def open_pool(
         self, application: str, *, size: int = 2, dsn: str | None = None, max_idle_s: float = MAX_IDLE_S
@@ -217,7 +226,9 @@ class Storage:
         """Return the interface that updates, rebuilds and verifies read models."""
         from orderwright.entrypoints.bootstrap.projections import Projections
 
-        return Projections(self.migrated_dsn(), direct=self.direct_dsn(), paths=self._settings.projections)
+        return Projections(
+            self.migrated_dsn(), direct=self.direct_dsn(), paths=self._settings.projections, pool=self.shared_pool()
+        )
 
     @once
     def read_models(self) -> "ReplicaRouter":
@@ -225,12 +236,13 @@ class Storage:
         from orderwright.infrastructure.postgres.replica import ReplicaRouter
 
         supplied = list(suppliers_by_sku(warehouse_setups(self._settings)))
-        return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack, supplied)
+        return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack, supplied, self.shared_pool())
 
     def diagnosis(self) -> HealthQueries:
         """Return the diagnostic queries for the database and the job queue."""
-        return HealthQueries(self.dsn())
+        return HealthQueries(self.shared_pool() or self.dsn())
 
+    @once
     def pooler(self) -> PoolerStatus:
         """Detect a connection pooler and whether `direct_url` bypasses it."""
         if not self.diagnosis().is_pooled():
@@ -241,7 +253,10 @@ class Storage:
 class DatabaseBackedFactory:
     """The base of the factories whose components need the database and close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
+    def __init__(
+        self, settings: Settings, storage: Storage, exit_stack: ExitStack, *, is_dry_run: bool = False
+    ) -> None:
+        self._is_dry_run = is_dry_run
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack

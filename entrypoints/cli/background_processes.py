@@ -171,7 +171,7 @@ def alerts(
     if not once:
         return serve(cli, "watch", alert_worker)
     with cli.runtime() as runtime:
-        summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())
+        summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime).scan())
     typer.echo(summary)
     return FAILED if needs_attention else 0
 

@@ -26,16 +26,21 @@ def doctor(
 ) -> int:
     """Check the installation for problems, and show what each problem puts at risk and how to fix it.
 
-    Exits with code 1 if a check fails.
+    Run it before a restart: it fails for settings that `orderwright run` would refuse. It also fails if Orderwright
+    has run before and is stopped now, except with the embedded database. Exits with code 1 if a check fails.
     """
     from orderwright.application.doctor import examine
     from orderwright.application.doctor.findings import check_title, guarantee_title
     from orderwright.application.doctor.job_queue import NO_PROCESSES
     from orderwright.entrypoints.bootstrap.doctor import health_checks
+    from orderwright.entrypoints.cli.run_roles import check_startup
 
     cli.use_dev_simulator()
     with cli.runtime() as runtime, progress("reading events") as show:
-        findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
+        checks = health_checks(
+            runtime, startup=lambda: check_startup(cli.settings), verify_all=verify_all, on_progress=show
+        )
+        findings = list(examine(checks))
     problems = [finding for finding in findings if finding.state != "ok"]
     if cli.output_format == "table":
         verdict = f"{len(problems)} of {len(findings)} checks found a problem" if problems else "All checks passed"

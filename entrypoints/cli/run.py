@@ -1,7 +1,6 @@
 """`orderwright run`: every role and the web servers in one process."""
 
 import os
-from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
@@ -59,16 +58,15 @@ def run(
     if "web" not in omitted:
         require_web_extra()
     from orderwright.entrypoints.cli.role_group import RoleGroup
+    from orderwright.entrypoints.cli.run_roles import add_background_roles
 
     with stopping() as stopper, cli.runtime() as runtime:
         if cli.with_parent:
             stop_with_parent()
-        runtime.gateway.refuse_harmful_simulation()
-        runtime.gateway.require_settings()
         raise_open_file_limit(OPEN_FILES)
         roles = RoleGroup(runtime)
         with exit_on_thread_error():
-            _add_background_roles(roles, runtime, omitted=omitted)
+            add_background_roles(roles, runtime, omitted=omitted)
             if "web" not in omitted:
                 from orderwright.entrypoints.web.server import Address
 
@@ -82,39 +80,6 @@ def run(
     return code
 
 
-def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Collection[str]) -> None:
-    """Add the roles that serve no requests. The worker has its own pools, so that no other role can starve it.
-
-    The webhook sender always runs, because endpoints are added without a restart. Without one, it only polls their
-    table on a shared connection.
-    """
-    from orderwright.entrypoints.bootstrap import processes
-
-    settings = runtime.settings
-    runtime.maintenance.require_schema()
-    runtime.reduce_connections()
-    roles.add("worker", lambda heartbeat: processes.step_worker(runtime.with_own_pools(), heartbeat=heartbeat))
-    roles.add("relay", partial(processes.relay, runtime))
-    roles.add("intake", partial(processes.intake_process, runtime))
-    if settings.shops and "shop-sync" not in omitted:
-        from orderwright.entrypoints.bootstrap import shops
-
-        roles.add("shop-sync", partial(shops.process, runtime))
-
-    roles.add("projector", partial(processes.projector, runtime), stops_last=True)
-    roles.add("dlq-consumer", partial(processes.dead_letter_consumer, runtime), stops_last=True)
-    roles.add("webhook-sender", runtime.outgoing_webhooks.sender, stops_last=True)
-    if settings.alert_mail and "alerts" not in omitted:
-        from orderwright.entrypoints.bootstrap.doctor import alert_worker
-
-        roles.add("alerts", partial(alert_worker, runtime), stops_last=True)
-
-    if settings.metrics_address:
-        from orderwright.entrypoints.bootstrap.web import pipeline_collector
-
-        runtime.monitoring.export(pipeline_collector(runtime))
-
-
 def _add_web_servers(
     cli: Cli, roles: "RoleGroup", runtime: "Runtime", address: "Address", *, customer_port: int
 ) -> None:
@@ -122,18 +87,20 @@ def _add_web_servers(
 
     That page has its own pools, because anyone on the internet can send it requests.
     """
-    from orderwright.entrypoints.web.incoming_webhooks import signed_endpoints
+    from orderwright.entrypoints.cli.run_roles import web_roles
     from orderwright.entrypoints.web.web_process import build_web_process
 
-    names = ["dashboard", "api", "webhooks"] if signed_endpoints(runtime) else ["dashboard", "api"]
-    build_main = partial(build_web_process, runtime.with_own_pools(), names, address, are_roles_ready=roles.is_ready)
-    main = roles.add("web", lambda heartbeat: build_main(heartbeat=heartbeat))
-    print_addresses(cli, main, names, host=address.host)
-    if runtime.settings.customer_url:
-        page_address = replace(address, port=customer_port, port_file=None)
-        build_page = partial(build_web_process, runtime.with_own_pools(), ["customer"], page_address)
-        page = roles.add("customer-page", lambda heartbeat: build_page(heartbeat=heartbeat))
-        print_addresses(cli, page, ["customer"], host=address.host)
+    def add(role: str, names: list[str]) -> None:
+        build = partial(build_web_process, runtime.with_own_pools(), names)
+        if role == "web":
+            process = roles.add(role, lambda beat: build(address, heartbeat=beat, are_roles_ready=roles.is_ready))
+        else:
+            page_address = replace(address, port=customer_port, port_file=None)
+            process = roles.add(role, lambda beat: build(page_address, heartbeat=beat))
+        print_addresses(cli, process, names, host=address.host)
+
+    for role, names in web_roles(runtime).items():
+        add(role, names)
 
 
 def _report_outcome(cli: Cli, roles: "RoleGroup", *, finished: bool) -> int:

@@ -14,6 +14,7 @@ from werkzeug.wrappers import Request, Response
 
 from orderwright.application.api.operation import BASE_PATH
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.domain.errors import Misconfigured, Transient
@@ -24,6 +25,8 @@ from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Ad
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
+ALERTS_HEALTH_PATH = "/healthz/alerts"
+ALERTS_HEALTH_TTL_S = 2.0
 INTERVAL_S = 0.5
 IDLE_INTERVAL_S = 8.0  # with `TIMEOUT_S` and `WEB_READY_S`, below the 15 s in which `health ready` notices an outage
 TIMEOUT_S = 3.0
@@ -193,25 +196,38 @@ def build_web_process(
     are_roles_ready: Callable[[], bool] = lambda: True,
 ) -> WebProcess:
     """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
-    if "customer" in names and len(names) > 1:
-        raise Misconfigured(
-            "the customer's page faces the internet, so its process serves nothing else; run "
-            "`orderwright web --serve customer` separately, on its own port"
-        )
-    mounts = [
-        _dashboard(runtime, startup_key) if name == "dashboard" else MOUNT_FACTORIES[name](runtime) for name in names
-    ]
+    mounts = build_mounts(runtime, names, startup_key)
     # The metrics report a database outage, so they must stay reachable during one.
     needs_database = any(mount.prefix != METRICS_PATH for mount in mounts)
     database = DatabaseCheck(runtime.maintenance.ping) if needs_database else None
     return WebProcess(
-        mounts,
+        [*mounts, _alerts_health(runtime, names)],
         address,
         grace_s=runtime.settings.grace_s,
         heartbeat=heartbeat,
         database=database,
         are_roles_ready=are_roles_ready,
     )
+
+
+def build_mounts(runtime: Runtime, names: Sequence[str], startup_key: str = "") -> list[Mount]:
+    """Create the named applications without opening a port. Raise `Misconfigured` if one cannot be served."""
+    if "customer" in names and len(names) > 1:
+        raise Misconfigured(
+            "the customer's page faces the internet, so its process serves nothing else; run "
+            "`orderwright web --serve customer` separately, on its own port"
+        )
+    return [
+        _dashboard(runtime, startup_key) if name == "dashboard" else MOUNT_FACTORIES[name](runtime) for name in names
+    ]
+
+
+def _alerts_health(runtime: Runtime, names: Sequence[str]) -> Mount:
+    """Create the endpoint that tells an uptime monitor whether alerts are deliverable. Customers cannot see it."""
+    if "customer" in names:
+        return Mount(ALERTS_HEALTH_PATH, Response("not found\n", 404), max_body_bytes=0)
+    are_deliverable = TtlCache(ALERTS_HEALTH_TTL_S, runtime.alerts.are_deliverable)
+    return Mount(ALERTS_HEALTH_PATH, _health(are_deliverable), max_body_bytes=0)
 
 
 def _api(runtime: Runtime) -> Mount:

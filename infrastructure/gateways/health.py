@@ -4,8 +4,9 @@ A check verifies that the service is reachable and accepts Orderwright's credent
 service is in test mode.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 
 from orderwright.application.ports.health_queries import ServiceHealth
 from orderwright.application.ports.providers import Service
@@ -58,16 +59,19 @@ def served_by_gateway(settings: Settings) -> list[str]:
     return [name for name in ("payment", "carrier", "mail", "risk") if not getattr(settings, f"{name}_service")]
 
 
-def check_services(settings: Settings) -> Iterator[ServiceHealth]:
-    """Check that each individually configured service is reachable and accepts the credentials. Read-only."""
+def service_checks(settings: Settings, *, permissions: bool = True) -> dict[str, Callable[[], ServiceHealth]]:
+    """Return a read-only check for each individually configured service, by name.
+
+    It verifies that the service is reachable and accepts the credentials. `permissions` can add many requests.
+    """
+    checks: dict[str, Callable[[], ServiceHealth]] = {}
     for name in providers.SERVICES:
-        choice = str(getattr(settings, f"{name}_service"))
-        if choice:
-            yield _check(name, choice, settings)
+        if choice := str(getattr(settings, f"{name}_service")):
+            checks[name] = partial(_check, name, choice, settings, permissions=permissions)
     for warehouse in settings.warehouses:
         if warehouse.has_external_service:
-            own = _check("warehouse", warehouse.service, settings.of_warehouse(warehouse.id))
-            yield own._replace(name=f"warehouse:{warehouse.id}")
+            checks[f"warehouse:{warehouse.id}"] = partial(_check_warehouse, warehouse.id, warehouse.service, settings)
+    return checks
 
 
 def mode(name: Service, settings: Settings) -> str:
@@ -108,10 +112,15 @@ def _temporary_adapter(provider: ProviderDescription, settings: Settings) -> Ite
         yield provider.build(context) if provider.may_share_adapter else provider.open(context)
 
 
-def _check(name: Service, choice: str, settings: Settings) -> ServiceHealth:
+def _check_warehouse(warehouse_id: str, choice: str, settings: Settings) -> ServiceHealth:
+    result = _check("warehouse", choice, settings.of_warehouse(warehouse_id), permissions=False)
+    return result._replace(name=f"warehouse:{warehouse_id}")
+
+
+def _check(name: Service, choice: str, settings: Settings, *, permissions: bool) -> ServiceHealth:
     try:
         if provider := providers.load(name, settings):
-            return _check_provider(provider, choice, settings)
+            return _check_provider(provider, choice, settings, permissions=permissions)
         reported = _health_of(name, settings)
     except OrderwrightError as error:
         return ServiceHealth(name, choice, error=str(error))
@@ -120,13 +129,15 @@ def _check(name: Service, choice: str, settings: Settings) -> ServiceHealth:
     return ServiceHealth(name, choice, remark=f"{reported.mode} mode" if reported.mode else "")
 
 
-def _check_provider(provider: ProviderDescription, choice: str, settings: Settings) -> ServiceHealth:
+def _check_provider(
+    provider: ProviderDescription, choice: str, settings: Settings, *, permissions: bool
+) -> ServiceHealth:
     with _temporary_adapter(provider, settings) as adapter:
         service_mode = mode_of(adapter)
         require_payment_sync(provider, adapter, settings)
         if problem := provider.check(adapter, settings):
             return ServiceHealth(provider.service, choice, error=problem)
-        warning = provider.warning(adapter)
+        warning = provider.permissions(adapter) if permissions and provider.permissions else ""
     remark = f"{service_mode} mode" if service_mode else ""
     if provider.is_simulated(settings):
         remark += ", simulated on this host"

@@ -108,7 +108,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     - `is_live`: whether the settings hold a key that spends real money. It makes no request.
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `check`: runs after the adapter's `mode` in a health check, and returns or raises any further problem.
-    - `warning`: runs after `check`, and returns missing permissions that leave the provider usable.
+    - `permissions`: raises for a missing permission, or describes those without which the provider is still usable.
     - `max_concurrency`: the ceiling for adaptive concurrency. Set it only if the adapter uses `ConnectionPool`.
     - `call_limit`: replaces the worker's general limits, for a provider that replies slowly.
     - `keeps_label_keys`: whether a label purchase can be repeated safely at any age, because its key never expires.
@@ -124,7 +124,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     is_live: Callable[[Settings], bool] = lambda _settings: False
     is_simulated: Callable[[Settings], bool] = lambda _settings: False
     check: Callable[[Any, Settings], str | None] = lambda _adapter, _settings: None
-    warning: Callable[[Any], str] = lambda _adapter: ""
+    permissions: Callable[[Any], str] | None = None
     max_concurrency: int | None = None
     call_limit: Callable[[Settings], CallLimit] | None = None
     keeps_label_keys: bool = False

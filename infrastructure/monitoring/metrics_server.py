@@ -1,6 +1,7 @@
 """Serve the Prometheus metrics of one Orderwright process over HTTP, including its health and resource usage."""
 
 import errno
+import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -39,6 +40,16 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
     finally:
         server.shutdown()
         server.server_close()
+
+
+def check_host(host: str) -> None:
+    """Raise `Misconfigured` unless `host` is an address of this machine."""
+    try:
+        family, *_, address = socket.getaddrinfo(host.strip("[]"), 0, type=socket.SOCK_STREAM)[0]
+        with socket.socket(family) as probe:
+            probe.bind(address)
+    except (OSError, UnicodeError) as error:
+        raise Misconfigured(f"metrics_address: cannot listen on {host}: {error}") from None
 
 
 class HeartbeatMetrics(TrackedHeartbeat):

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.application.projections.order_stages import OPEN_STAGES
-from orderwright.infrastructure.postgres.database import Connection, open_session, transaction
+from orderwright.infrastructure.postgres.database import Connection, Database, open_session, transaction
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.tls_warning import is_local_host
 
@@ -22,20 +22,20 @@ _DEBIAN_DEFAULT = Path("/var/lib/postgresql")
 
 
 class PostgresAlertState:
-    """Implements `AlertStateStore`. Connects per call, because there are only a few calls a minute."""
+    """Implements `AlertStateStore`."""
 
-    def __init__(self, dsn: str) -> None:
-        self._dsn = dsn
+    def __init__(self, database: Database) -> None:
+        self._database = database
 
     def read(self) -> str | None:
         """Return the JSON document, or None if there is none. Raises `StoreUnavailable`."""
-        with open_session(self._dsn, application=_APPLICATION_NAME) as connection:
+        with self._database.connection() as connection:
             row = connection.execute(_SQL["read"]).fetchone()
         return None if row is None else str(row[0])
 
     def write(self, notes: str, guard: Callable[[Connection], None]) -> None:
         """Replace the document. Raises `StoreUnavailable`, or `LeaseLost` from `guard` after a takeover."""
-        with open_session(self._dsn, application=_APPLICATION_NAME) as connection, transaction(connection):
+        with self._database.connection() as connection, transaction(connection):
             guard(connection)
             connection.execute(_SQL["write"], {"notes": notes})
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from orderwright.application.ports.health_queries import BackupStatus
-from orderwright.infrastructure.postgres.database import open_session
+from orderwright.infrastructure.postgres.database import Database, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.tls_warning import is_local_host
 
@@ -15,11 +15,11 @@ _STAMPS = Path("/var/lib/orderwright-backup")
 _SQL = load("health_queries")
 
 
-def read_backup_status(dsn: str) -> BackupStatus | None:
+def read_backup_status(source: Database | str) -> BackupStatus | None:
     """Return None unless Orderwright's backup units are installed on this host and enabled for this database."""
     if not os.access(_UNITS / "pg_receivewal@.service.d/orderwright.conf", os.F_OK):
         return None
-    with open_session(dsn, application="orderwright doctor") as connection:
+    with borrow_or_open(source, application="orderwright doctor") as connection:
         if not is_local_host(connection.info.host):
             return None
         [(cluster, lag_bytes)] = connection.execute(_SQL["backup_stream"]).fetchall()

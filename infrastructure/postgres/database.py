@@ -265,6 +265,13 @@ class Database:
         self._pool.close(timeout=2.0)
 
 
+def borrow_or_open(source: Database | str, *, application: str, **session: str) -> AbstractContextManager[Connection]:
+    """Borrow a connection if `source` is a pool. If it is a DSN, open a session with the other arguments."""
+    if isinstance(source, Database):
+        return source.connection()
+    return open_session(source, application=application, writable=True, **session)
+
+
 def with_timeout(connection: Connection, seconds: float) -> AbstractContextManager[object]:
     """Abort the connection if the block takes longer than `seconds`.
 

@@ -6,7 +6,13 @@ from typing import Any
 from orderwright.application.ports import health_queries as port
 from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.infrastructure.postgres.database import column_arrays, is_pooled, open_session, with_timeout
+from orderwright.infrastructure.postgres.database import (
+    Database,
+    borrow_or_open,
+    column_arrays,
+    is_pooled,
+    with_timeout,
+)
 from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.migration_files import newest_migration
@@ -17,10 +23,10 @@ DEADLINE_S = 60.0
 
 
 class HealthQueries:
-    """Runs each health query on a new connection, because queries are rare and the server may fail at any time."""
+    """Runs each health query on a connection from a pool or, given a DSN, on a new one with a longer timeout."""
 
-    def __init__(self, dsn: str) -> None:
-        self._dsn = dsn
+    def __init__(self, source: Database | str) -> None:
+        self._source = source
 
     def server(self) -> port.ServerInfo:
         """Return the server version and durability settings."""
@@ -28,7 +34,7 @@ class HealthQueries:
 
     def is_pooled(self) -> bool:
         """Return whether the database is behind a connection pooler."""
-        with open_session(self._dsn, application="orderwright doctor") as connection:
+        with borrow_or_open(self._source, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
     def job_counts(self, unblocked: Sequence[Step] = tuple(Step)) -> port.JobCounts:
@@ -50,6 +56,10 @@ class HealthQueries:
     def processes(self) -> list[str]:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes")]
+
+    def is_stopped(self) -> bool:
+        """Return whether the pipeline has run before, and no process is running now."""
+        return bool(self._fetch_one("is_stopped")[0])
 
     def shop_code(self) -> list[tuple[str, dict[str, str]]]:
         """Return the name of each running worker, and the description of its custom steps and business rules."""
@@ -136,7 +146,7 @@ class HealthQueries:
 
     def _rows(self, name: str, arguments: dict[str, Any] | None = None) -> list[tuple[Any, ...]]:
         with (
-            open_session(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
+            borrow_or_open(self._source, application="orderwright doctor", statement_timeout="50s") as connection,
             with_timeout(connection, DEADLINE_S),
         ):
             return connection.execute(_SQL[name], arguments or {}).fetchall()

@@ -45,7 +45,15 @@ class ReplicaState(NamedTuple):
 class ReplicaRouter:
     """Opens connection pools to the replica and the primary on first use. They close with `exit_stack`."""
 
-    def __init__(self, settings: "Settings", primary: str, exit_stack: ExitStack, supplied: Sequence[str]) -> None:
+    def __init__(
+        self,
+        settings: "Settings",
+        primary: str,
+        exit_stack: ExitStack,
+        supplied: Sequence[str],
+        primary_pool: Database | None = None,
+    ) -> None:
+        self._primary_pool = primary_pool
         self._supplied = supplied
         self._settings = settings
         self._primary = primary
@@ -88,11 +96,15 @@ class ReplicaRouter:
 
         with self._lock:
             if dsn not in self._queries:
-                writable = dsn != self.replica
-                database = Database(dsn, application="orderwright queries", size=2, writable=writable)
-                self._exit_stack.callback(database.close)
-                self._queries[dsn] = ReadModelQueries(database, self._supplied)
+                self._queries[dsn] = ReadModelQueries(self._open_pool(dsn), self._supplied)
         return self._queries[dsn]
+
+    def _open_pool(self, dsn: str) -> Database:
+        if self._primary_pool and dsn == self._primary:
+            return self._primary_pool
+        database = Database(dsn, application="orderwright queries", size=2, writable=dsn != self.replica)
+        self._exit_stack.callback(database.close)
+        return database
 
     def _require_fresh(self, dsn: str, models: Sequence[str], at_least: int) -> None:
         """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`.

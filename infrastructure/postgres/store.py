@@ -86,6 +86,11 @@ class PostgresStore(PostgresJobQueue):
         self.records_new_timelines = True
         super().__init__(self._database, self._clock.sync, direct=direct or dsn)
 
+    @property
+    def pool(self) -> Database:
+        """The connection pool, for occasional queries that need none of their own."""
+        return self._database
+
     def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Append the requests, retrying after conflicts with concurrent transactions."""
         call = AppendCall(requests, holder)

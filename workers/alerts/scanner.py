@@ -3,36 +3,42 @@
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-from typing import NamedTuple
 
-from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.logs import printable
-from orderwright.application.doctor import Checks, examine, shop_code
+from orderwright.application.doctor import Checks, examine, run_check
 from orderwright.application.doctor.disk_space import check_disks
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.shops import shop_status
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.workers.alerts.throttling import Alert
+from orderwright.workers.alerts.check_schedule import HOURLY_CHECKS, CheckSchedule
+from orderwright.workers.alerts.throttling import Alert, possible_causes
 
-ALERTING_WARNINGS = frozenset(
+WARNINGS_WITHOUT_ALERT = frozenset(
     {
-        *(check.check_id for check in attention_health_findings.CHECKS_BY_KIND.values()),
-        "backup stream",
-        "base backup",
-        "dead messages",
-        "late parcels",
-        "oldest run",
-        "orphans",
-        "parcels under way",
-        "planning",
-        shop_code.CHECK,
+        # Advice about the configuration or a cleanup:
+        "broker transport",
+        "broker user",
+        "checkout payments",
+        "email links",
+        "etcd alarms",
+        "event rights",
+        "master key",
+        "personal data",
+        "pooler",
+        "table access",
+        # A separate alerts process need not have the workers' services:
+        "gateway",
+        "required settings",
+        # An operator has chosen these states:
+        "intake",
+        "paused steps",
+        # Every `pg_dump` causes this one. Other checks report a transaction that delays orders.
+        "long transactions",
     }
 )
-"""Other warnings are configuration advice and raise no alert."""
-ALERTING_PREFIXES = ("breaker ", "projection ", "subscription ", shop_status.CHECK_PREFIX)
-"""Prefixes of the checks that exist once per service, read model, subscription or shop."""
-PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
+"""Every other warning raises an alert, and so does a failure of these checks."""
+PREREQUISITE_CHECKS = frozenset({"database", "migrations", "schema"})
 """If one of these fails, the remaining checks are skipped."""
 
 
@@ -44,46 +50,55 @@ class ScanResult:
     complete: bool
 
 
-class ScanTarget(NamedTuple):
-    """The health checks, and a function that finds the database's data directory if it is on this host."""
-
-    checks: Checks
-    database_directory: Callable[[], Path | None]
-
-
 class HealthScanner:
     """Runs scans. Caches the database's data directory, which cannot be queried once its disk is full."""
 
-    def __init__(self, connect: Callable[[], AbstractContextManager[ScanTarget]], data_dir: Path) -> None:
-        self._connect = connect
+    def __init__(
+        self,
+        open_checks: Callable[[], AbstractContextManager[Checks]],
+        data_dir: Path,
+        find_database_dir: Callable[[], Path | None],
+        clock: Callable[[], float],
+    ) -> None:
+        self._open_checks = open_checks
         self._data_dir = data_dir
-        self._database_dir: Path | None = None
+        self._find_database_dir = cache(find_database_dir)
+        self._schedule = CheckSchedule(_raises_alert, clock)
+        self._alerts: Mapping[str, Alert] = {}
 
     def scan(self) -> ScanResult:
-        """Run one scan on new connections and close them afterwards."""
-        with self._connect() as target:
-            findings = list(examine(target.checks))
-            if all_checks_ran(findings):
-                with suppress(StoreUnavailable):
-                    self._database_dir = target.database_directory()
-        directories = filter(None, (self._data_dir, self._database_dir))
-        alerts = select_alerts([*findings, *check_disks(directories)])
-        return ScanResult(alerts=alerts, complete=all_checks_ran(findings))
+        """Run the checks that are due. The first scan runs all of them."""
+        with self._open_checks() as checks:
+            findings = list(examine(checks, self._schedule.run))
+        alerts = select_alerts([*findings, *run_check("disk space", self._check_disks)])
+        for name in alerts.keys() ^ self._alerts.keys():  # calls have begun to fail, or succeed again
+            self._schedule.expire(possible_causes(name))
+        is_complete = all_checks_ran(findings)
+        if not is_complete:  # the database may come back from a failover or a restore
+            self._schedule.expire(HOURLY_CHECKS)
+        self._alerts = alerts
+        return ScanResult(alerts=alerts, complete=is_complete)
+
+    def _check_disks(self) -> Iterable[Finding]:
+        database_dir = None
+        with suppress(StoreUnavailable):
+            database_dir = self._find_database_dir()
+        return check_disks(filter(None, (self._data_dir, database_dir)))
 
 
 def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:
-    """Return the alerts by check name. Escapes line breaks and bidirectional controls in untrusted text.
-
-    A failure always raises an alert. A warning raises an alert only if an operator needs to act.
-    """
-    alerts = {}
-    for finding in findings:
-        is_persistent = finding.check in ALERTING_WARNINGS or finding.check.startswith(ALERTING_PREFIXES)
-        if finding.state == "fail" or (finding.state == "warn" and is_persistent):
-            alerts[finding.check] = Alert(why=printable(finding.why), fix=printable(finding.fix))
-    return alerts
+    """Return the alerts by check name. Escapes line breaks and bidirectional controls in untrusted text."""
+    return {
+        finding.check: Alert(why=printable(finding.why), fix=printable(finding.fix))
+        for finding in findings
+        if _raises_alert(finding)
+    }
 
 
 def all_checks_ran(findings: Iterable[Finding]) -> bool:
     """Return whether all checks ran, so that a missing alert means that the problem is absent."""
     return not any(finding.state == "fail" and finding.check in PREREQUISITE_CHECKS for finding in findings)
+
+
+def _raises_alert(finding: Finding) -> bool:
+    return finding.state == "fail" or (finding.state == "warn" and finding.check not in WARNINGS_WITHOUT_ALERT)

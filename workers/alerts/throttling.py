@@ -5,13 +5,13 @@ still active. An alert is resolved once its health check has kept passing for a 
 resolution. If a problem repeatedly disappears and comes back, operators are alerted at most once an hour.
 
 An alert belongs to a health check, not to an individual order. While an alert is active, further orders with the same
-problem trigger no additional email.
+problem trigger no additional email. Nor do failing calls to a service whose outage has been reported.
 """
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
-from msgspec import Struct
+from msgspec import Struct, json
 from msgspec.structs import replace
 
 MIN_DURATION = timedelta(minutes=3)
@@ -22,6 +22,9 @@ MIN_EMAIL_INTERVAL = timedelta(minutes=10)
 """The minimum time between emails. The daily summary is exempt."""
 RENOTIFY_AFTER = timedelta(hours=1)
 """The minimum time before a recurring alert is reported again."""
+CONFIRM_EVERY = timedelta(minutes=5)
+"""How often the worker stores that alerts are deliverable."""
+CONFIRMATION_LIFETIME = timedelta(minutes=15)
 DAY = timedelta(days=1)
 
 
@@ -62,10 +65,14 @@ class TrackedAlert(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class AlertState(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The stored state: tracked alerts by name (`known`) and the end of the last summarized period (`day`)."""
+    """The stored state: tracked alerts by name (`known`) and the end of the last summarized period (`day`).
+
+    `deliverable_at` is the time of a recent scan, or None while the worker cannot send email.
+    """
 
     known: dict[str, TrackedAlert] = {}
     day: datetime | None = None
+    deliverable_at: datetime | None = None
 
 
 class AlertEmail(Struct, frozen=True, kw_only=True):
@@ -75,6 +82,18 @@ class AlertEmail(Struct, frozen=True, kw_only=True):
     ongoing: Sequence[str]
     resolved: Sequence[str]
     period: tuple[datetime, datetime] | None = None
+
+
+def decode_state(text: str | None) -> AlertState:
+    """Decode the stored document, which does not exist before the first scan."""
+    return json.decode(text, type=AlertState) if text else AlertState()
+
+
+def possible_causes(name: str) -> list[str]:
+    """For an alert about failing calls, return the checks that probe the called service."""
+    if name.startswith("breaker "):
+        return [f"{name.removeprefix('breaker ')} service", "gateway"]
+    return ["payment service"] if name == "provider events" else []
 
 
 def record_scan(state: AlertState, active: Mapping[str, Alert], now: datetime, *, complete: bool = True) -> AlertState:
@@ -94,7 +113,11 @@ def due_email(state: AlertState, now: datetime, *, hour: int, daily: bool = True
     if daily and state.day is not None and state.day < until:
         return _build_email(state, now, day=(state.day, until))
     sent_times = [entry.told for entry in state.known.values() if entry.told is not None]
-    has_persisted = any(entry.is_new(now) and now - entry.since >= MIN_DURATION for entry in state.known.values())
+    reported = {name for name, entry in state.known.items() if entry.was_reported and not entry.is_resolved(now)}
+    has_persisted = any(
+        entry.is_new(now) and now - entry.since >= MIN_DURATION and reported.isdisjoint(possible_causes(name))
+        for name, entry in state.known.items()
+    )
     is_throttled = sent_times and now - max(sent_times) < MIN_EMAIL_INTERVAL
     return _build_email(state, now) if has_persisted and not is_throttled else None
 
@@ -104,6 +127,19 @@ def record_sent(state: AlertState, email: AlertEmail, now: datetime) -> AlertSta
     names = {*email.new, *email.ongoing, *email.resolved}
     tracked = {name: replace(entry, told=now) if name in names else entry for name, entry in state.known.items()}
     return replace(state, known=tracked, day=email.period[1] if email.period else state.day)
+
+
+def record_deliverability(state: AlertState, now: datetime, *, can_send: bool) -> AlertState:
+    """Return the state after the worker has found out whether it can send email."""
+    if not can_send:
+        return replace(state, deliverable_at=None)
+    is_recent = state.deliverable_at is not None and abs(now - state.deliverable_at) < CONFIRM_EVERY
+    return state if is_recent else replace(state, deliverable_at=now)
+
+
+def is_deliverable(state: AlertState, now: datetime) -> bool:
+    """Return whether a worker has recently confirmed that it scans and can send email."""
+    return state.deliverable_at is not None and abs(now - state.deliverable_at) < CONFIRMATION_LIFETIME
 
 
 def start_schedule(state: AlertState, now: datetime, *, hour: int) -> AlertState:

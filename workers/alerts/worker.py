@@ -6,11 +6,15 @@ During a database outage, the worker that last held the lease keeps working, so 
 The worker first sends an email and then records it as sent. If the worker crashes in between, it later sends the email
 again with the same Message-ID. If the mail server is unavailable, the worker retries after the next round of health
 checks.
+
+Each scan and its email run in a separate thread, so a slow provider or mail server affects neither the heartbeat nor
+the shutdown. If scans hang or fail, the stored state shows that alerts are not deliverable.
 """
 
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
+from threading import Lock, Thread
 
 import msgspec
 import structlog
@@ -19,7 +23,8 @@ from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.alerts import AlertChannel
-from orderwright.domain.errors import StoreUnavailable, Transient
+from orderwright.application.user_calls.failures import format_frames
+from orderwright.domain.errors import Misconfigured, OrderwrightError, StoreUnavailable, Transient
 from orderwright.workers.alerts import throttling
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult
@@ -28,7 +33,9 @@ log = structlog.get_logger()
 
 LEASE = "watch"
 SCAN_INTERVAL_S = 60.0
-HEARTBEAT_INTERVAL_S = 1.0
+HEARTBEAT_INTERVAL_S = 3.0
+RECONNECT_INTERVAL_S = 1.0
+STOP_WAIT_S = 2.0
 
 
 class AlertWorker:
@@ -53,6 +60,8 @@ class AlertWorker:
         self._heartbeat = heartbeat or NullHeartbeat()
         self._loop = PollingLoop()
         self._next_scan_at = float("-inf")
+        self._scan_thread: Thread | None = None
+        self._lease_lock = Lock()
         self._leases: LeaseManager | None = None
         self._lease: Lease | None = None
         self._is_leader = True
@@ -66,49 +75,66 @@ class AlertWorker:
     def run(self) -> None:
         """Scan every minute until stopped."""
         self._loop.run(self._poll)
+        if self._scan_thread:
+            self._scan_thread.join(STOP_WAIT_S)
 
     def _poll(self) -> float:
-        if time.monotonic() >= self._next_scan_at:
-            self.run_once()
-            self._next_scan_at = time.monotonic() + SCAN_INTERVAL_S
-        elif not self._store_reachable:
-            self._check_leadership()  # or the role would not be ready again before the next scan
+        if not self._store_reachable:
+            self._check_leadership()  # or the role would not be ready before the next scan
         self._heartbeat.beat(reached=self._store_reachable)
-        return HEARTBEAT_INTERVAL_S
+        is_scanning = self._scan_thread is not None and self._scan_thread.is_alive()
+        if time.monotonic() >= self._next_scan_at and not is_scanning:
+            self._next_scan_at = time.monotonic() + SCAN_INTERVAL_S
+            self._scan_thread = Thread(target=self._run_and_log_errors, name="alert-scan", daemon=True)
+            self._scan_thread.start()
+        return HEARTBEAT_INTERVAL_S if self._store_reachable else RECONNECT_INTERVAL_S
+
+    def _run_and_log_errors(self) -> None:
+        try:
+            self.run_once()
+        except Exception as error:  # noqa: BLE001 - monitoring must not stop the process
+            log.error("the alert scan failed; will retry", exception=format_frames(error))  # noqa: TRY400 - omits the message
 
     def run_once(self) -> None:
         """Run one scan and send an email if one is due."""
         if not self._check_leadership():
             return
         scan, now = self._scan(), self._clock()
-        if not self._check_leadership():  # the lease may have expired during the scan
+        if self._loop.is_stopping() or not self._check_leadership():  # the lease may have expired during the scan
             return
         state = throttling.start_schedule(self._load_state(), now, hour=self._hour)
         state = throttling.record_scan(state, scan.alerts, now, complete=scan.complete)
         email = throttling.due_email(state, now, hour=self._hour, daily=scan.complete)
-        self._save_state(state if email is None else self._send(email, state, now))
+        can_send = self._send(email, state, now) if email else "mail service" not in scan.alerts
+        if email and can_send:
+            state = throttling.record_sent(state, email, now)
+        self._save_state(throttling.record_deliverability(state, now, can_send=can_send))
 
     def _check_leadership(self) -> bool:
-        try:
-            self._leases = self._leases or self._open_leases(LEASE)
-            if self._lease is None or self._lease.has_ended():
-                self._lease = self._leases.take(LEASE, outside=True)
-            self._is_leader, self._store_reachable = self._lease is not None, True
-        except StoreUnavailable:
-            self._store_reachable = False
-        return self._is_leader
+        with self._lease_lock:
+            try:
+                self._leases = self._leases or self._open_leases(LEASE)
+                if self._lease is None or self._lease.has_ended():
+                    self._lease = self._leases.take(LEASE, outside=True)
+                self._is_leader, self._store_reachable = self._lease is not None, True
+            except StoreUnavailable:
+                self._store_reachable = False
+            except Misconfigured:  # as after an upgrade; the main loop repeats the call and ends the process
+                self._store_reachable = False
+                raise
+            return self._is_leader
 
-    def _send(self, email: throttling.AlertEmail, state: throttling.AlertState, now: datetime) -> throttling.AlertState:
-        """Send the email and return the new state, which is unchanged if sending failed."""
+    def _send(self, email: throttling.AlertEmail, state: throttling.AlertState, now: datetime) -> bool:
+        """Send the email, and return whether the mail server accepted it."""
         try:
             stats = self._channel.daily_stats(*email.period) if email.period else None
             subject, text = render_email(email, state, stats, now)
             self._mail.send(subject, text, key=_idempotency_key(email, state))
-        except Transient as error:
-            log.warning("could not send the alert email; will retry", reason=error.reason)
-            return state
+        except OrderwrightError as error:
+            log.warning("could not send the alert email; will retry", reason=str(error))
+            return False
         log.info("alert email sent", subject=subject)
-        return throttling.record_sent(state, email, now)
+        return True
 
     def _load_state(self) -> throttling.AlertState:
         """Return the stored state if another worker changed it, else the local state, which may be newer."""
@@ -116,7 +142,7 @@ class AlertWorker:
             text = self._channel.state_store().read()
         except StoreUnavailable:
             return self._state
-        stored = msgspec.json.decode(text, type=throttling.AlertState) if text else throttling.AlertState()
+        stored = throttling.decode_state(text)
         if stored != self._stored:
             self._state = self._stored = stored
         return self._state
@@ -129,7 +155,7 @@ class AlertWorker:
             self._channel.state_store().write(msgspec.json.encode(state).decode(), self._lease.guard)
             self._stored = state
         except Transient as error:
-            log.warning("could not save the alert state; will retry", reason=error.reason)
+            log.warning("could not save the alert state; will retry", reason=error.reason, throttle=True)
 
 
 def _idempotency_key(email: throttling.AlertEmail, state: throttling.AlertState) -> str:

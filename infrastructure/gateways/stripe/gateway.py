@@ -99,14 +99,14 @@ class StripeGateway:
             raise Misconfigured(f"Stripe rejected the secret key: {error.reason}") from None
         return "live" if self._client.is_live else "test"
 
-    def check_permissions(self) -> None:
-        """Try each kind of read. Raise `Misconfigured`, naming the resources that a restricted key cannot read."""
+    def check_permissions(self) -> str:
+        """Try each kind of read, and describe those that a restricted key lacks although orders continue without them.
+
+        Raise `Misconfigured`, naming the resources, if the key lacks a required one.
+        """
         if problem := self._denied_reads(_REQUIRED_READS):
             advice = "open the API keys page of the Stripe Dashboard and give the key access to these resources"
             raise Misconfigured(f"{problem}: {advice}")
-
-    def permission_warning(self) -> str:
-        """Describe the reads that a restricted key lacks although orders continue without them, if any."""
         return self._denied_reads(_OPTIONAL_READS)
 
     def close(self) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, translate_errors
+from orderwright.infrastructure.postgres.database import Connection, Database, borrow_or_open, translate_errors
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, select_names
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
@@ -17,9 +17,11 @@ _SQL = load("projections")
 _POLL_INTERVAL_S = 0.05
 
 
-def status(dsn: str, names: Iterable[str] | None = None, *, configured: Iterable[str] = ()) -> list[ProjectionStatus]:
+def status(
+    source: Database | str, names: Iterable[str] | None = None, *, configured: Iterable[str] = ()
+) -> list[ProjectionStatus]:
     """Return the status of each projection. `configured` names custom ones that the database may not know yet."""
-    with translate_errors(), connect(dsn, application="orderwright status") as connection:
+    with borrow_or_open(source, application="orderwright status") as connection:
         return _status(connection, _select(connection, names, configured))
 
 

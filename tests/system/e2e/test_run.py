@@ -95,6 +95,7 @@ def test_a_shop_that_takes_every_payment_runs_without_a_gateway(program, query):
         result = program.call("submit", "-", *options, stdin=order_line(1))
         assert (result.code, reason in result.err) == (1, True)
     with ready(program) as (_, url), Client.connect(url, token=create_token(program)) as client:
+        assert status(f"{url}/healthz/alerts") == 503  # alert_mail is not set
         [refused] = client.submit_many([order_line(1)])
         assert reason in refused.errors[0].reason
         client.submit(order_line(1, settled=[{"by": "Invoice", "amount": 500}]))
@@ -134,6 +135,9 @@ def test_one_process_runs_every_configured_role_and_stops_them_in_order(program,
     with ready(program, f"--customer-port={customer_port}") as (process, url), closing(WebhookReceiver()) as receiver:
         probe = program.call("health", "ready")
         assert (probe.code, {line.split()[0] for line in probe.out.splitlines()}) == (0, roles)
+
+        await_that(lambda: status(f"{url}/healthz/alerts") == 200, within_s=60, interval_s=0.2)
+        assert status(f"{customer_url}/healthz/alerts") == 404
 
         # The process has started without an endpoint.
         added = program.call("webhooks", "add", receiver.listen().url, "--event", "order.*", "--json")

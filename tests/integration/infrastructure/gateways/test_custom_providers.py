@@ -310,7 +310,7 @@ def test_init_writes_settings_with_which_the_provider_works(server, tmp_path):
     options = {"provider_examplepay_url": server.url, "provider_examplepay_api_key": "test_key"}
     assert cli(f"init --payment-service examplepay:PROVIDER --config {config}", OFFLINE | options).exit_code == 0
     assert "test_key" not in config.read_text()
-    health = next(Gateway(load(environment={}, file=config)[0], ExitStack()).check_services())
+    health = Gateway(load(environment={}, file=config)[0], ExitStack()).service_checks()["payment"]()
     assert health.remark == "test mode"
 
 
@@ -320,7 +320,7 @@ def test_the_adapter_of_a_factory_is_closed_with_the_worker_and_not_by_a_health_
     with ExitStack() as stack:
         services = gateway(declare(lambda: adapter), stack)
         services.router(None, None)
-        assert not any(health.error for health in services.check_services())
+        assert not any(check().error for check in services.service_checks().values())
         assert closed == []
     assert closed == [True]
 
@@ -341,11 +341,12 @@ def test_workers_and_doctor_refuse_an_unusable_declaration(declare, example, cha
     services = gateway(declare(replace(example.PROVIDER, **changes)) | settings)
     with pytest.raises(adapters.Misconfigured, match=message) as raised:
         services.router(None, None)
-    assert next(services.check_services()).error == str(raised.value)
+    assert services.service_checks()["payment"]().error == str(raised.value)
 
 
 def test_doctor_warns_if_an_adapter_can_read_payments_but_never_does(declare, adapter):
-    findings = installation.services(gateway(declare(lambda: adapter) | {"sync_payments": False}), None)
+    checks = gateway(declare(lambda: adapter) | {"sync_payments": False}).service_checks()
+    findings = installation.services(check() for check in checks.values())
     assert [finding.check for finding in findings if finding.state == "warn"] == ["checkout payments"]
 
 

@@ -15,7 +15,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy, worker_settings
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import build_router
-from orderwright.infrastructure.gateways.health import check_services
+from orderwright.infrastructure.gateways.health import service_checks
 from orderwright.infrastructure.gateways.provider import (
     AdapterContext,
     CallLimit,
@@ -65,9 +65,13 @@ def test_policy_and_worker_use_the_limits_of_a_new_provider(settings):
 
 
 def test_health_check_asks_a_new_provider(settings, monkeypatch):
-    assert list(check_services(settings)) == [ServiceHealth("payment", "toy", remark="test mode")]
+    assert [check() for check in service_checks(settings).values()] == [
+        ServiceHealth("payment", "toy", remark="test mode")
+    ]
     monkeypatch.setattr(providers, "PROVIDERS", (replace(TOY, check=lambda *_: "the key is read-only"),))
-    assert list(check_services(settings)) == [ServiceHealth("payment", "toy", error="the key is read-only")]
+    assert [check() for check in service_checks(settings).values()] == [
+        ServiceHealth("payment", "toy", error="the key is read-only")
+    ]
 
 
 def test_webhooks_of_a_new_provider_are_received_and_read(settings):

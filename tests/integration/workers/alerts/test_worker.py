@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from email.message import EmailMessage
+from threading import Event
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +14,7 @@ from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
+from orderwright.workers.alerts.throttling import Alert
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.integration.workers.running_role import running
 from tests.kit.contracts.dead_letters import message
@@ -44,7 +47,7 @@ def open_worker(database: str, smtp: SmtpServer, clock: Clock) -> Iterator[Alert
             runtime.alerts,
             runtime.coordination.leases,
             hour=runtime.settings.alert_hour,
-            run_scan=health_scanner(runtime.settings).scan,
+            run_scan=health_scanner(runtime).scan,
             clock=clock,
         )
 
@@ -114,12 +117,12 @@ def test_worker_runs_until_stopped(database: str) -> None:
                 heartbeat=heartbeat,
             )
         ) as heartbeats:
-            await_that(lambda: heartbeats.last() is True)
+            await_that(lambda: heartbeats.last() is True and scans)
         assert len(scans) == 1
 
 
 def test_worker_is_ready_again_before_the_next_scan_once_the_database_is_back(database: str) -> None:
-    outages = [StoreUnavailable("connection refused")] * 2  # before and after the first scan
+    outages = [StoreUnavailable("connection refused")] * 3  # at the start, and before and after the first scan
     settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
 
@@ -133,6 +136,86 @@ def test_worker_is_ready_again_before_the_next_scan_once_the_database_is_back(da
             lambda heartbeat: AlertWorker(runtime.alerts, leases, hour=7, run_scan=lambda: scan, heartbeat=heartbeat)
         ) as heartbeats:
             await_that(lambda: heartbeats.last() is True, within_s=20)
+
+
+@contextmanager
+def mail_runtime(database: str) -> Iterator[tuple[Runtime, SmtpServer]]:
+    with smtp_server() as smtp:
+        mail = {
+            "mail_service": f"smtp://127.0.0.1:{smtp.port}",
+            "mail_from": "a@b.example",
+            "alert_mail": "c@b.example",
+        }
+        with Runtime(load({"database_url": database, **mail}, environment={})[0]) as runtime:
+            yield runtime, smtp
+
+
+def worker_that_finds(names: set[str], runtime: Runtime, clock: Clock) -> AlertWorker:
+    def scan() -> ScanResult:
+        return ScanResult(alerts=dict.fromkeys(names, Alert(why="down", fix="")), complete=True)
+
+    hour = (clock.now.hour + 12) % 24
+    return AlertWorker(runtime.alerts, runtime.coordination.leases, hour=hour, run_scan=scan, clock=clock)
+
+
+def test_worker_stays_ready_and_stops_while_a_scan_fails_or_hangs(database: str, monkeypatch) -> None:
+    for name in ("SCAN_INTERVAL_S", "HEARTBEAT_INTERVAL_S", "STOP_WAIT_S"):
+        monkeypatch.setattr(f"orderwright.workers.alerts.worker.{name}", 0.01)
+    errors = [RuntimeError("a defect")]
+    hanging = Event()
+    released = Event()
+    beats = []
+    heartbeat = SimpleNamespace(beat=lambda reached: beats.append(reached and hanging.is_set()))
+
+    def scan() -> ScanResult:
+        if errors:
+            raise errors.pop()
+        hanging.set()
+        released.wait(120)
+        return ScanResult(alerts={}, complete=True)
+
+    with mail_runtime(database) as (runtime, _):
+        worker = AlertWorker(runtime.alerts, runtime.coordination.leases, hour=7, run_scan=scan, heartbeat=heartbeat)
+        with running(lambda _: worker):
+            await_that(lambda: beats.count(True) > 3)
+        released.set()
+        assert not runtime.alerts.are_deliverable()
+
+
+def test_alerts_are_deliverable_only_after_a_recent_scan_without_a_mail_failure(database: str) -> None:
+    clock = Clock()
+    clock.now = datetime.now(UTC) - timedelta(minutes=16)
+    problems: set[str] = set()
+    with mail_runtime(database) as (runtime, smtp):
+        worker = worker_that_finds(problems, runtime, clock)
+
+        def is_deliverable_after(minutes: int) -> bool:
+            scan_after(worker, clock, minutes=minutes)
+            return runtime.alerts.are_deliverable()
+
+        assert not is_deliverable_after(0)
+        problems.add("holds")
+        assert is_deliverable_after(6)
+        smtp.replies["RCPT"] = "550 no such mailbox"
+        assert not is_deliverable_after(4)
+        smtp.replies.clear()
+        assert is_deliverable_after(1)
+        problems.add("mail service")
+        assert not is_deliverable_after(1)
+
+
+def test_later_symptoms_of_a_reported_outage_send_no_further_email(database: str) -> None:
+    clock = Clock()
+    problems: set[str] = set()
+    sent = []
+    with mail_runtime(database) as (runtime, smtp):
+        worker = worker_that_finds(problems, runtime, clock)
+        for name in ("payment service", "provider events", "breaker payment", "breaker carrier"):
+            problems.add(name)
+            scan_after(worker, clock, minutes=20)
+            scan_after(worker, clock, minutes=4)
+            sent.append(len(smtp.messages))
+    assert sent == [1, 1, 1, 2]
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,8 @@
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
+
 from orderwright.application.doctor.disk_space import check_disks, check_free_space
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
@@ -79,6 +81,11 @@ def test_configuration_warnings_raise_no_alert() -> None:
     assert alerts["gateway"].why == r"down\nBcc: all"
     assert all_checks_ran(findings)
     assert not all_checks_ran([Finding(check="database", state="fail", why="down")])
+
+
+@pytest.mark.parametrize("check", ["outgoing webhooks", "hints", "provider events", "a check of a later release"])
+def test_a_warning_raises_an_alert_by_default(check: str) -> None:
+    assert list(select_alerts([Finding.warn(check, "late", fix="")])) == [check]
 
 
 def test_low_disk_space_fails_before_the_disk_is_full() -> None:

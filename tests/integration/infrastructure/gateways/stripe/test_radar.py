@@ -181,15 +181,9 @@ def test_a_key_without_the_radar_permissions_still_ships_and_still_stops_a_revie
 @pytest.mark.parametrize("resource", ["review", "early_fraud_warning", "invoice"])
 def test_doctor_only_warns_about_a_missing_optional_permission(stripe_account, resource):
     values = {"payment_service": "stripe", "stripe_secret_key": RESTRICTED_KEY, "stripe_url": stripe_account.url}
-
-    class Probe:
-        gateway_services = ()
-
-        def check_services(self):
-            return health.check_services(load(values, environment={})[0])
-
-    assert [finding.state for finding in services(Probe(), None)] == ["ok"]
+    check = health.service_checks(load(values, environment={})[0])["payment"]
+    assert [finding.state for finding in services([check()])] == ["ok"]
     stripe_account.behave(denied=[f"{resource}_read"])
-    usable, warning = services(Probe(), None)
+    usable, warning = services([check()])
     assert (usable.state, warning.state) == ("ok", "warn")
     assert f"cannot read {resource.replace('_', ' ')}s" in warning.why

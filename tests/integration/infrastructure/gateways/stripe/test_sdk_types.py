@@ -123,12 +123,11 @@ def use_every_endpoint(account, gateway):
     runner = CheckRunner(service=router, token=gateway.sandbox.test_token())
     results = run_checks([*CHECKS["payment"], *gateway.sandbox.checks()], runner)
     assert not [result for result in results if result.state == "fail"]
-    gateway.check_permissions()
     since = account.now() - timedelta(hours=1)
     assert list(gateway.list_calls(since))
     assert list(gateway.list_events(since))
     assert list(gateway.listing.changed_pages(since, ()))
-    assert not gateway.permission_warning()
+    assert not gateway.check_permissions()
     disputed = account.paid(card="pm_card_createDispute", capture_method="automatic")
     account.flag(disputed)
     gateway.read_payment("A-1", disputed)

@@ -86,6 +86,13 @@ def test_doctor_warns_until_a_projector_holds_the_lease(database):
     leases.unregister(owner)
 
 
+def test_doctor_gives_the_replay_command_for_a_projection_without_tables(database):
+    receive(database, cup=1)
+    with closing(PostgresProjector(database, [Receipts()])) as projector:
+        projector.advance()
+    assert "`orderwright replay receipts`" in finding(database).fix
+
+
 def test_a_version_mismatch_is_reported_and_cleared_without_new_events(database):
     receive(database, cup=1)
     install(database, Receipts())

@@ -1,0 +1,72 @@
+"""`doctor` fails for the settings that `run` refuses, and changes nothing while it finds out."""
+
+import socket
+
+import psycopg
+import pytest
+
+from tests.kit.servers.closed_port import CLOSED_ADDRESS
+
+pytestmark = pytest.mark.process
+
+SERVICES = f"""
+payment_service = "none"
+risk_service = "none"
+carrier_service = "manual"
+warehouse_service = "manual"
+mail_service = "smtp://{CLOSED_ADDRESS}"
+mail_from = "orders@shop.example"
+customer_url = "https://orders.shop.example"
+"""
+VALID = SERVICES + f'customer_link_keys = "{"k" * 32}"\n'
+PROJECTION = """
+from orderwright import Projection, Table, events, handles
+
+class Placed(Projection):
+    name = "placed"
+    table = Table("placed", {"order_id": "text"}, key=["order_id"])
+
+    @handles(events.OrderPlaced)
+    def count(self, event, rows): ...
+"""
+MISTAKES = {
+    "alert_mail": VALID + 'alert_mail = "a@shop.example, b@shop.example"',
+    "customer_logo": VALID + 'customer_logo = "missing.png"',
+    "en.toml": VALID + 'customer_templates = "templates"',
+    "secret": VALID + f'[shops.main]\nplatform = "woocommerce"\nurl = "https://{CLOSED_ADDRESS}"\nkey = "ck_1"',
+    "projections": VALID + 'projections = ["missing:Revenue"]',
+    "custom_steps": VALID + 'custom_steps = ["os:getcwd"]',
+    "customer_link_keys": SERVICES,
+    "webhook_allowed_networks": VALID + 'webhook_allowed_networks = "everything"',
+}
+
+
+def findings(program):
+    return {finding["check"]: finding for finding in program.call("doctor", "--json").json()}
+
+
+@pytest.mark.parametrize("named", MISTAKES)
+def test_doctor_fails_with_the_message_with_which_run_refuses_to_start(program, named):
+    (program.folder / "templates").mkdir()
+    (program.folder / "templates/en.toml").write_text('misspelled = "Hello"')
+    (program.folder / "orderwright.toml").write_text(MISTAKES[named])
+    startup = findings(program)["startup"]
+    assert startup["state"] == "fail"
+    assert named in startup["why"]
+    assert startup["why"] in program.call("run", "--port=0", "--customer-port=0").err
+
+
+def test_doctor_before_the_first_start_passes_and_creates_nothing(program, database):
+    tables = "SELECT count(*) FROM pg_tables"
+    (program.folder / "shop_models.py").write_text(PROJECTION)
+    with socket.create_server(("127.0.0.1", 0)) as occupied, psycopg.connect(database, autocommit=True) as connection:
+        (program.folder / "orderwright.toml").write_text(
+            f'{VALID}projections = ["shop_models:Placed"]\nruntime_dir = "heartbeats"\n'
+            f'alert_mail = "staff@shop.example"\nmetrics_address = "127.0.0.1:{occupied.getsockname()[1]}"'
+        )
+        before = connection.execute(tables).fetchone()
+        report = findings(program)
+        assert connection.execute(tables).fetchone() == before
+    assert report["startup"]["state"] == "ok", report["startup"]
+    assert "stopped" not in report
+    assert not (program.folder / "heartbeats").exists()
