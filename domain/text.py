@@ -4,7 +4,7 @@
 A page can therefore format each value in its own way, and a program can read it, whatever the words around it are.
 
 `Text(...)`, `+`, `join` and `upper_first` keep the values. An f-string and the methods of `str` return a plain string
-without them. Call `str` before storing a text in an event or returning it from a public interface.
+without them. So does storing it in an event. Call `str` before returning a text from a public interface.
 """
 
 from collections.abc import Callable, Iterable
@@ -82,6 +82,13 @@ def parts_of(item: Part | Money | date) -> tuple[Part, ...]:
             return (TextValue(text=item.isoformat(), day=item),)
         case _:
             return (item,)
+
+
+def encode_text(value: object) -> str:
+    """Return a text as a plain string. This is the `enc_hook` for msgspec, which encodes no subclass of `str`."""
+    if not isinstance(value, Text):
+        raise TypeError(f"cannot encode a {type(value).__name__}")
+    return str(value)
 
 
 def values_of(*texts: str) -> tuple[TextValue, ...]:

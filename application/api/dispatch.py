@@ -21,6 +21,7 @@ from orderwright.application.commands.key_spellings import check_key, stored_spe
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
 from orderwright.domain.personal import CustomerIdentity
+from orderwright.domain.text import encode_text
 
 
 def dispatch(operation: Operation, context: Context, request: Request) -> Any:  # noqa: ANN401 - the operation's result
@@ -66,7 +67,7 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
         raise
     # The intake recognizes a repeated order itself. A duplicate must not hide the result of a concurrent first request.
     if operation.scope is not Scope.SUBMIT and not _has_status(result, Status.DUPLICATE):
-        store.complete(key, fingerprint, json.encode(result))
+        store.complete(key, fingerprint, json.encode(result, enc_hook=encode_text))
     return result
 
 

@@ -22,6 +22,7 @@ from orderwright.domain.order.state import has_backordered_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.streams import is_stock_stream, order_id_of, order_stream
+from orderwright.domain.text import encode_text
 from orderwright.domain.values import by_line
 
 VERSION = 1
@@ -99,7 +100,7 @@ def build_test_message() -> Message:
 
 def _body(name: str, at: datetime, sequence: int, data: object) -> str:
     body = {"type": name, "version": VERSION, "timestamp": at.astimezone(UTC), "sequence": sequence, "data": data}
-    return msgspec.json.encode(body).decode()
+    return msgspec.json.encode(body, enc_hook=encode_text).decode()
 
 
 def _plans_no_backorder(recorded: RecordedEvent) -> bool:

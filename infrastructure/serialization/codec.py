@@ -21,12 +21,13 @@ import orjson
 from orderwright.application.ports.store import Meta
 from orderwright.domain.errors import Poison, UnknownEvent
 from orderwright.domain.event_types import EVENT_TYPES
+from orderwright.domain.text import encode_text
 from orderwright.infrastructure.serialization.upcasters import UPCASTERS
 
 SCHEMAS: Mapping[str, int] = {name: event.SCHEMA for name, event in EVENT_TYPES.items()}
 _NUL = rb"\u0000"
 _ERROR_PATH = re.compile(r" - at `\$[\w.\[\]]*`$")
-_WRITE = msgspec.json.Encoder().encode
+_WRITE = msgspec.json.Encoder(enc_hook=encode_text).encode
 _READ = {name: msgspec.json.Decoder(event).decode for name, event in EVENT_TYPES.items()}
 _READERS: dict[tuple[str, int], Callable[[bytes | str], Any]] = {
     (name, schema): read for name, read in _READ.items() for schema in range(1, SCHEMAS[name] + 1)

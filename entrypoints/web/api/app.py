@@ -24,6 +24,7 @@ from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.submission import SubmitResult
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.text import encode_text
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
 from orderwright.entrypoints.web.api import reference_page
@@ -82,7 +83,7 @@ class ApiApplication:
             return Response(
                 result.content, content_type=result.media_type, headers={"Content-Disposition": "attachment"}
             )
-        response = Response(msgspec.json.encode(result), content_type=JSON)
+        response = Response(msgspec.json.encode(result, enc_hook=encode_text), content_type=JSON)
         if isinstance(result, SubmitResult) and result.status == "accepted":
             response.status_code = 201
             response.location = f"{BASE_PATH}/orders/{encode_id(result.order_id or '')}"

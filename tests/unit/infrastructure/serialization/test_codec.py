@@ -12,8 +12,10 @@ from orderwright.application.ports.store import Meta
 from orderwright.domain import order as orders
 from orderwright.domain.errors import Poison, UnknownEvent
 from orderwright.domain.event_types import EVENT_TYPES
+from orderwright.domain.order import HoldPlaced
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderStreamEvent
+from orderwright.domain.text import Text
 from orderwright.domain.values import Address
 from orderwright.infrastructure.encryption.person_key import read_person
 from orderwright.infrastructure.serialization.codec import (
@@ -26,7 +28,7 @@ from orderwright.infrastructure.serialization.codec import (
 )
 from orderwright.infrastructure.serialization.upcasters import UPCASTERS
 from tests.kit.golden_events import golden
-from tests.kit.orders import OSLO, an_order
+from tests.kit.orders import NOON, OSLO, an_order, eur
 
 
 def schema(name: str) -> int:
@@ -175,3 +177,8 @@ def test_json_schema_lists_all_fields_and_marks_timestamps() -> None:
 def test_only_events_can_be_stored() -> None:
     with pytest.raises(UnknownEvent):
         encode(OSLO)
+
+
+def test_a_sentence_with_values_is_stored_as_a_plain_string():
+    event = HoldPlaced(reason="MANUAL", note=Text("Check ", eur(1250)), by="staff", at=NOON)
+    assert decode(*encode(event)).note == "Check EUR 12.50"
