@@ -20,6 +20,7 @@ from typing import IO
 
 import orderwright
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.threads import OwnThread
 
 POLL_INTERVAL_S = 0.2
 RECOVERY_INTERVAL_S = 1.0
@@ -73,7 +74,7 @@ class Supervisor:
         self._lock = threading.Lock()
         self._running: dict[str, _RunningChild] = {}
         self._closing = threading.Event()
-        self._monitor_thread = threading.Thread(target=self._monitor, name="tree", daemon=True)
+        self._monitor_thread = OwnThread(target=self._monitor, name="tree", daemon=True)
         self.restarts = 0
 
     def start(self, child: Child) -> None:

@@ -25,6 +25,7 @@ from psycopg import errors as pg
 from psycopg.abc import PQGen
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
@@ -102,9 +103,7 @@ class _KnownServers:
         with self.lock:
             running = self.promotion_checks.get(hosts)
             if running is None or not running.is_alive():
-                check = threading.Thread(
-                    target=_check_for_promotion, args=(dsn, current), name="promotion-check", daemon=True
-                )
+                check = OwnThread(target=_check_for_promotion, args=(dsn, current), name="promotion-check", daemon=True)
                 self.promotion_checks[hosts] = check
                 check.start()
 

@@ -7,12 +7,12 @@ several processes can share the work, and `orderwright shops sync` can run betwe
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from threading import Thread
 
 import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.feed.subscriptions import lease_name
 from orderwright.application.leases.manager import LeaseManager
@@ -43,7 +43,7 @@ class ShopSync:
         self._grace_s = grace_s
         self._loop = PollingLoop()
         self._threads = [
-            Thread(target=self._serve, args=[connector], name=f"shop-{name}", daemon=True)
+            OwnThread(target=self._serve, args=[connector], name=f"shop-{name}", daemon=True)
             for name, connector in connectors.items()
         ]
 

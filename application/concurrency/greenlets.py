@@ -17,7 +17,6 @@ In a one-time measurement, a call took 125 microseconds of CPU time with threads
 
 import select
 import socket
-import threading
 import time
 from collections import deque
 from collections.abc import Callable
@@ -26,6 +25,8 @@ from contextlib import suppress
 from typing import TypeVar, cast
 
 from greenlet import getcurrent, greenlet
+
+from orderwright.application.concurrency.threads import OwnThread
 
 T = TypeVar("T")
 
@@ -66,7 +67,7 @@ class GreenletScheduler:
         self._idle: list[greenlet] = []
         self._busy_since = float("inf")
         self._next_timeout_check = 0.0
-        threading.Thread(target=self._run, name="greenlet-scheduler", daemon=True).start()
+        OwnThread(target=self._run, name="greenlet-scheduler", daemon=True).start()
 
     def start(self, work: Callable[[], None]) -> None:
         """Schedule `work` in a greenlet. It must handle its own exceptions. Thread-safe."""
@@ -174,7 +175,7 @@ class _Task(greenlet):
                 result.set_exception(error)
             self._scheduler.call_soon(self.switch)
 
-        threading.Thread(target=run, name="blocking-call", daemon=True).start()
+        OwnThread(target=run, name="blocking-call", daemon=True).start()
         self.main_greenlet.switch()
         return result.result()
 

@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from threading import Thread
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.doctor import etcd, installation
 from orderwright.application.doctor.findings import Finding
@@ -119,7 +120,7 @@ def _with_timeout(name: str, check: Check) -> Check:
 
     def run() -> list[Finding]:
         result: Future[list[Finding]] = Future()
-        Thread(target=lambda: result.set_result(run_check(name, check)), name="health-check", daemon=True).start()
+        OwnThread(target=lambda: result.set_result(run_check(name, check)), name="health-check", daemon=True).start()
         try:
             return result.result(SERVICE_TIMEOUT_S)
         except TimeoutError:

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Container, Iterable
 from time import monotonic
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import BrokerUnavailable
 
@@ -66,7 +67,7 @@ class WakeUpSender:
         self._changed = threading.Condition()
         self._stopping = False
         self._fail: Callable[[BaseException], None] = lambda _error: None
-        self._thread = threading.Thread(target=self._run, name="announcing", daemon=True)
+        self._thread = OwnThread(target=self._run, name="announcing", daemon=True)
 
     def __call__(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Buffer wake-ups. Never blocks or raises."""

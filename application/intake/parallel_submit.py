@@ -21,6 +21,7 @@ from multiprocessing.context import ForkContext
 from multiprocessing.util import Finalize
 from typing import Protocol, Self, cast, runtime_checkable
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.intake.submit_file import Acceptor, Source, Stop, SubmitSettings, batches_of, submit_batch
@@ -227,7 +228,7 @@ def _init_child(sequencer: CommitSequencer, open_intake: OpenIntake, settings: S
     """Set up a child process to ignore Ctrl-C, which the parent handles, and to exit when the parent dies."""
     global _submitter  # noqa: PLW0603 - one per process
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    threading.Thread(target=_exit_with_parent, name="parent", daemon=True).start()
+    OwnThread(target=_exit_with_parent, name="parent", daemon=True).start()
     _submitter = _ChildSubmitter(sequencer, open_intake, settings)
 
 

@@ -18,6 +18,7 @@ from typing import Generic, NamedTuple, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome
@@ -246,7 +247,7 @@ class Prefetcher(Generic[T]):
         self._items = items
         self._queue: Queue[T | _End] = Queue(maxsize=2)
         self._closed = threading.Event()
-        self._thread = threading.Thread(target=self._produce, name="prefetch", daemon=True)
+        self._thread = OwnThread(target=self._produce, name="prefetch", daemon=True)
 
     def __iter__(self) -> Iterator[T | None]:
         self._thread.start()

@@ -15,6 +15,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore, LeaseTaken
 from orderwright.application.ports.store import LeaseOwner
@@ -230,7 +231,7 @@ class LeaseManager:
                 self._owner = self.table.register(self._name, self.time)
                 self._renewed_at = requested_at
             if self._thread is None:
-                self._thread = threading.Thread(target=self._renewal_loop, name="leases", daemon=True)
+                self._thread = OwnThread(target=self._renewal_loop, name="leases", daemon=True)
                 self._thread.start()
             return self._owner
 

@@ -1,12 +1,12 @@
 """Repeat the erasures that a restore or failover may have undone, without waiting for `orderwright recover`."""
 
-import threading
 from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING, Protocol
 
 import structlog
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.dead_letters.decisions import Operator
 from orderwright.domain.errors import OrderwrightError
 
@@ -43,4 +43,4 @@ def start_repeating_erasures(
             log.warning("cannot repeat erasures after a restore; run `orderwright recover`", reason=str(error))
 
     if period := restores.erasures_to_repeat():
-        threading.Thread(target=repeat, args=period, name="repeat-erasures", daemon=True).start()
+        OwnThread(target=repeat, args=period, name="repeat-erasures", daemon=True).start()

@@ -13,6 +13,7 @@ from operator import attrgetter
 from typing import Protocol
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.runtime_settings import EffectiveSettings
@@ -78,7 +79,7 @@ class SettingsWatcher:
         self._listeners: list[Callable[[EffectiveSettings], object]] = []
         self._listeners_lock = threading.Lock()
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._watch, name="settings", daemon=True)
+        self._thread = OwnThread(target=self._watch, name="settings", daemon=True)
 
     def current(self) -> EffectiveSettings:
         """Return the settings in effect."""

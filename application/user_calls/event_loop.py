@@ -9,9 +9,9 @@ import os
 from collections.abc import Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
-from threading import Thread
 from typing import Any
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.user_calls.django_support import own_query_thread
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process ID, because threads do not survive a fork
@@ -44,7 +44,7 @@ def _shared_loop() -> asyncio.AbstractEventLoop:
             loop.close()
         else:
             try:
-                Thread(target=_run_forever, args=[loop], name="orderwright-event-loop", daemon=True).start()
+                OwnThread(target=_run_forever, args=[loop], name="orderwright-event-loop", daemon=True).start()
             except RuntimeError:  # the process has reached its thread limit; the next call tries again
                 _loops.pop(pid).close()
                 raise

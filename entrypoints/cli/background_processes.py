@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Protocol
-from weakref import WeakKeyDictionary
 
 import typer
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.app import app, canonical_name
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
     from orderwright.entrypoints.bootstrap import Runtime
 
-THREAD_ROLES = WeakKeyDictionary[threading.Thread, str | None]()  # only `orderwright run` assigns roles
+
 WORKER_OPTIONS = {
     **GATEWAY_OPTIONS,
     "call_threads": setting(
@@ -178,26 +178,17 @@ def alerts(
 
 @contextmanager
 def exit_on_thread_error() -> Iterator[None]:
-    """Exit immediately if any thread raises an unhandled exception while the block runs.
+    """Exit immediately if one of Orderwright's threads raises an unhandled exception. Only log that of another thread.
 
     The process deliberately skips cleanup, because the normal crash recovery resumes any unfinished work. The nonzero
-    exit code tells a supervisor such as systemd that the process failed. The log names the thread's role. Python records
-    no thread's parent, so the block wraps `Thread.start` to give each new thread the role of the one that starts it.
+    exit code tells a supervisor such as systemd that the process failed.
     """
     previous_hook = threading.excepthook
-    previous_start = threading.Thread.start
-
-    def start_with_role(thread: threading.Thread) -> None:
-        THREAD_ROLES[thread] = THREAD_ROLES.get(threading.current_thread())
-        previous_start(thread)
-
-    threading.excepthook = _log_and_exit
-    threading.Thread.start = start_with_role  # type: ignore[assignment,method-assign]
+    threading.excepthook = _on_thread_error
     try:
         yield
     finally:
         threading.excepthook = previous_hook
-        threading.Thread.start = previous_start  # type: ignore[method-assign]
 
 
 def _parse_steps(text: str) -> list[Step]:
@@ -209,14 +200,25 @@ def _parse_steps(text: str) -> list[Step]:
     return [steps[name] for name in names] or list(Step)
 
 
-def _log_and_exit(failure: threading.ExceptHookArgs) -> None:
-    thread = threading.current_thread()  # Python calls the hook in the thread that failed
+def _on_thread_error(failure: threading.ExceptHookArgs) -> None:
+    error = failure.exc_value
+    if isinstance(failure.thread, OwnThread):
+        _log_and_exit(failure.thread, error)
+    elif error is not None and not isinstance(error, SystemExit):
+        import structlog
+
+        from orderwright.application.user_calls.failures import format_frames
+
+        # The exception's message and the thread's name can contain personal data.
+        structlog.get_logger().error("unhandled exception in a thread of other code", exception=format_frames(error))
+
+
+def _log_and_exit(thread: OwnThread, error: BaseException | None) -> None:
     try:
         import structlog  # late, so that `--help` starts fast
 
-        error = failure.exc_value
         fields = {"reason": error_message(error)} if error and is_thread_limit_error(error) else {"exc_info": error}
-        log = structlog.get_logger().bind(thread=thread.name, role=THREAD_ROLES.get(thread))
+        log = structlog.get_logger().bind(thread=thread.name, role=thread.role)
         log.critical("unhandled exception in a thread; exiting", **fields)
     finally:
         os._exit(FAILED)

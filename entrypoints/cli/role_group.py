@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import structlog
 
+from orderwright.application.concurrency.threads import OwnThread, threads_of_role
 from orderwright.application.diagnostics.heartbeat_probes import (
     Heartbeat,
     HeartbeatPort,
@@ -25,7 +26,7 @@ from orderwright.application.diagnostics.heartbeat_probes import (
     TrackedHeartbeat,
 )
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.cli.background_processes import THREAD_ROLES, BackgroundProcess
+from orderwright.entrypoints.cli.background_processes import BackgroundProcess
 from orderwright.entrypoints.cli.systemd import notify_ready
 
 if TYPE_CHECKING:
@@ -66,12 +67,12 @@ class RoleGroup:
         heartbeat_file = self._runtime.heartbeat(name)
         heartbeat_file.beat(reached=False)  # or a probe would overlook a role that hangs before its first beat
         readiness = TrackedHeartbeat(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
-        THREAD_ROLES[threading.current_thread()] = name  # for the threads that `create` starts
-        process = create(readiness)
-        del THREAD_ROLES[threading.current_thread()]
+        with threads_of_role(name):
+            process = create(readiness)
+            thread = OwnThread(target=self._run_role, args=[name, process], name=name, daemon=True)
         self._roles[name] = _Role(
             process=process,
-            thread=threading.Thread(target=self._run_role, args=[name, process], name=name, daemon=True),
+            thread=thread,
             heartbeat_file=heartbeat_file,
             readiness=readiness,
             stops_last=stops_last,
@@ -116,7 +117,6 @@ class RoleGroup:
                 return
 
     def _run_role(self, name: str, process: BackgroundProcess) -> None:
-        THREAD_ROLES[threading.current_thread()] = name
         try:
             finished = process.run()
         except BaseException as error:  # noqa: BLE001 - even SystemExit must not end only this thread

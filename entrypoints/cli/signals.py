@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from queue import SimpleQueue
 
+from orderwright.application.concurrency.threads import OwnThread
+
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
@@ -63,8 +65,8 @@ def stopping() -> Iterator[Stopper]:
     old_handlers = {number: signal.signal(number, lambda *_: None) for number in STOP_SIGNALS}
     first_signal: SimpleQueue[int] = SimpleQueue()
     try:
-        threading.Thread(target=_read_signals, args=(reader, first_signal), name="signals", daemon=True).start()
-        threading.Thread(target=_stop_on_signal, args=(stopper, first_signal), name="stopping", daemon=True).start()
+        OwnThread(target=_read_signals, args=(reader, first_signal), name="signals", daemon=True).start()
+        OwnThread(target=_stop_on_signal, args=(stopper, first_signal), name="stopping", daemon=True).start()
         yield stopper
     finally:
         signal.set_wakeup_fd(old_wakeup)
@@ -75,7 +77,7 @@ def stopping() -> Iterator[Stopper]:
 
 def stop_with_parent() -> None:
     """Request shutdown when standard input closes, which means that the parent process has exited."""
-    threading.Thread(target=_wait_for_parent_exit, name="parent", daemon=True).start()
+    OwnThread(target=_wait_for_parent_exit, name="parent", daemon=True).start()
 
 
 def _read_signals(reader: socket.socket, first_signal: SimpleQueue[int]) -> None:

@@ -3,13 +3,14 @@
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextvars import copy_context
-from threading import Lock, Thread
+from threading import Lock
 from typing import TypeVar
 
 from orderwright.application.api.context import Backend, Context
 from orderwright.application.api.dispatch import dispatch
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.scopes import Scope
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
@@ -49,7 +50,7 @@ class PostgresTransport:
             if self._owns_runtime:
                 self._runtime.close()
 
-        closing = Thread(target=finish, name="orderwright-client-close")
+        closing = OwnThread(target=finish, name="orderwright-client-close")
         try:
             closing.start()
         except RuntimeError:  # Python 3.12 starts no threads in an `atexit` handler

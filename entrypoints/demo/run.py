@@ -5,7 +5,6 @@ With `--orders`, the demo processes the user's own orders, with generated stock 
 
 import json
 import os
-import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -17,6 +16,7 @@ from urllib.request import urlopen
 
 import orjson
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.application.intake.submit_report import SubmitReport
 from orderwright.application.projections.order_stages import FINAL_STAGES
@@ -97,7 +97,7 @@ class DemoRun:
         started_at = time.monotonic()
         users = SimulatedUsers(runtime)
         self._stock_warehouses(users)
-        self._shop_thread = threading.Thread(target=self._run_shop, args=(runtime, users), name="shop", daemon=True)
+        self._shop_thread = OwnThread(target=self._run_shop, args=(runtime, users), name="shop", daemon=True)
         self._shop_thread.start()
         self._run_until_finished(runtime, users, started_at)
         return self._summarize(runtime, users, time.monotonic() - started_at)

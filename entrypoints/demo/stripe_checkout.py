@@ -3,10 +3,10 @@
 import json
 from collections import Counter
 from collections.abc import Mapping
-from threading import Thread
 from typing import Any, Self
 from urllib.parse import urlencode
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.entrypoints.bootstrap.simulator import Request, StripeServer
 
 SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the fake accepts any key
@@ -19,7 +19,7 @@ class Checkout:
         self._server = StripeServer()
 
     def __enter__(self) -> Self:
-        Thread(target=self._server.serve_forever, name="stripe", daemon=True).start()
+        OwnThread(target=self._server.serve_forever, name="stripe", daemon=True).start()
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -6,10 +6,10 @@ requests itself, restarts the others if they exit, and stops them with itself.
 
 import os
 import sys
-from threading import Thread
 
 import structlog
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.entrypoints.supervisor import Child, Supervisor
 from orderwright.entrypoints.web.web_process import WebProcess
 
@@ -27,7 +27,7 @@ class WebProcessGroup:
         environment = {**os.environ, STARTUP_KEY_VARIABLE: startup_key}
         self._children = Supervisor(environment, notify=log.warning, grace_s=grace_s + EXIT_S)
         self._children_finished = False
-        self._closing = Thread(target=self._close_children, name="web-children", daemon=True)
+        self._closing = OwnThread(target=self._close_children, name="web-children", daemon=True)
 
     def run(self) -> bool:
         for number in range(2, self._size + 1):

@@ -5,7 +5,7 @@ The `--serve` option selects which of these parts the process loads and serves.
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from threading import Event, Thread
+from threading import Event
 from typing import NamedTuple, Protocol
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
@@ -14,6 +14,7 @@ from werkzeug.wrappers import Request, Response
 
 from orderwright.application.api.operation import BASE_PATH
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
@@ -48,7 +49,7 @@ class DatabaseCheck:
         self._is_current = Event()  # clear from the start of an idle period until the next result
         self._requested = Event()
         self._stopping = Event()
-        self._thread = Thread(target=self._run, name="database-check", daemon=True)
+        self._thread = OwnThread(target=self._run, name="database-check", daemon=True)
 
     def start(self) -> None:
         """Start the thread and wait for its first result."""

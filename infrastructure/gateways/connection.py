@@ -17,13 +17,13 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from queue import Empty, SimpleQueue
 from select import POLLIN, poll
-from threading import Thread
 from time import monotonic
 from typing import Any
 
 import httptools
 
 from orderwright.application.concurrency.greenlets import READABLE, WRITABLE, wait_until_ready
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.gateways.proxy import Proxy
 from orderwright.infrastructure.sockets.socket_deadline import Deadline
@@ -221,7 +221,7 @@ def _resolve(endpoint: Endpoint, timeout_s: float) -> list[tuple[Any, ...]]:
     if _is_ip_address(endpoint.host):
         return list(socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM))
     results: SimpleQueue[list[tuple[Any, ...]] | OSError] = SimpleQueue()
-    Thread(target=_look_up, args=(endpoint, results), daemon=True, name="resolver").start()
+    OwnThread(target=_look_up, args=(endpoint, results), daemon=True, name="resolver").start()
     try:
         result = results.get(timeout=timeout_s)
     except Empty:

@@ -23,6 +23,7 @@ from kombu.message import Message
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import UndecodableMessage
@@ -240,7 +241,7 @@ class KombuConsumer:
             raise RuntimeError("a consumer can only be started once; create a new one")
         handlers = Handlers(on_message=on_message, on_unreadable=self._on_unreadable, check=self._check)
         name = f"consumer-{self._queues[0]}" if self._queues else "consumer"
-        self._thread = threading.Thread(target=self._run, args=(handlers,), name=name, daemon=True)
+        self._thread = OwnThread(target=self._run, args=(handlers,), name=name, daemon=True)
         self._thread.start()
 
     def stop(self, timeout_s: float) -> bool:

@@ -8,7 +8,6 @@ may be lost, but order processing does not slow down.
 """
 
 import os
-import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -21,6 +20,7 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.trace import Span, SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.trace_context import HEADER, format_traceparent
 from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.application.engine.telemetry import Send, call_outcome, job_outcomes
@@ -102,7 +102,7 @@ class OtlpTracer:
 
     def close(self) -> None:
         """Export the remaining spans. The SDK's own timeout is longer than a process may take to shut down."""
-        thread = threading.Thread(target=self._provider.shutdown, name="trace-flush", daemon=True)
+        thread = OwnThread(target=self._provider.shutdown, name="trace-flush", daemon=True)
         thread.start()
         thread.join(FLUSH_TIMEOUT_S)
 

@@ -11,6 +11,7 @@ from collections.abc import Callable
 import psycopg
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
@@ -62,7 +63,7 @@ class PostgresAppendListener:
         self._received_at = float("inf")
         self._waker = Waker()
         self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._listen, name="bell", daemon=True)
+        self._thread = OwnThread(target=self._listen, name="bell", daemon=True)
 
     def listen(self, on_append: Callable[[], None]) -> None:
         """Call `on_append` when a notification ends an idle period, and when the connection is lost."""

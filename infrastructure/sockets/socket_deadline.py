@@ -26,6 +26,8 @@ from heapq import heapify, heappop, heappush
 from itertools import count
 from math import inf
 
+from orderwright.application.concurrency.threads import OwnThread
+
 _MIN_COMPACTION_SIZE = 1024
 _LINGER_S = 2.5  # shorter than most limits, so that the next operations need not wake the thread
 
@@ -99,7 +101,7 @@ class Watchdog:
     def _add(self, limit: Deadline) -> None:
         with self._changed:
             if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="deadline-watchdog", daemon=True)
+                self._thread = OwnThread(target=self._run, name="deadline-watchdog", daemon=True)
                 self._thread.start()
             if len(self._heap) > self._compact_above:
                 self._compact()

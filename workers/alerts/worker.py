@@ -20,6 +20,7 @@ import msgspec
 import structlog
 
 from orderwright.application.concurrency.polling import PollingLoop
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.alerts import AlertChannel
@@ -85,7 +86,7 @@ class AlertWorker:
         is_scanning = self._scan_thread is not None and self._scan_thread.is_alive()
         if time.monotonic() >= self._next_scan_at and not is_scanning:
             self._next_scan_at = time.monotonic() + SCAN_INTERVAL_S
-            self._scan_thread = Thread(target=self._run_and_log_errors, name="alert-scan", daemon=True)
+            self._scan_thread = OwnThread(target=self._run_and_log_errors, name="alert-scan", daemon=True)
             self._scan_thread.start()
         return HEARTBEAT_INTERVAL_S if self._store_reachable else RECONNECT_INTERVAL_S
 

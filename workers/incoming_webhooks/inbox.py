@@ -12,7 +12,6 @@ therefore receive payment updates even if a webhook is lost or the shop has not 
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import datetime, timedelta
-from threading import Thread
 from typing import Protocol
 
 import structlog
@@ -20,6 +19,7 @@ import structlog
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.payments.commands import SyncAfterWebhook
 from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
@@ -95,7 +95,7 @@ class InboxProcessor:
         self._loop = PollingLoop()
         self._rounds = 0
         self._backoff = Backoff(max_s=POLL_INTERVAL_S)
-        self._thread = Thread(target=self._loop.run, args=[self._poll], name="hints", daemon=True)
+        self._thread = OwnThread(target=self._loop.run, args=[self._poll], name="hints", daemon=True)
 
     def start(self) -> None:
         self._thread.start()

@@ -5,7 +5,6 @@ saves a valid order in the event store, or a rejected order in the dead-letter q
 outbox row as processed. These writes are idempotent, so the forwarder can safely repeat them after a crash.
 """
 
-import threading
 import time
 from collections.abc import Callable, Mapping
 from datetime import timedelta
@@ -15,6 +14,7 @@ import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.intake.outcomes import Refused
 from orderwright.application.ports.dead_letters import RejectedMessage
@@ -115,7 +115,7 @@ class IntakeWithOutbox:
 
     def run(self) -> bool:
         """Run until stopped. Return whether the consumer shut down in time."""
-        thread = threading.Thread(target=self._forwarder.run, name="outbox", daemon=True)
+        thread = OwnThread(target=self._forwarder.run, name="outbox", daemon=True)
         thread.start()
         try:
             return self._consumer.run()

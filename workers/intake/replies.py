@@ -20,6 +20,7 @@ from typing import NamedTuple
 import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.intake.outcomes import Outcome
 from orderwright.application.intake.reply_codec import encode_outcome
@@ -53,7 +54,7 @@ class ReplySender:
         self._publisher = publisher
         self._pending: Queue[PendingReply | None] = Queue(maxsize=MAX_PENDING)
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="replies", daemon=True)
+        self._thread = OwnThread(target=self._run, name="replies", daemon=True)
         self._broker_unavailable = False
         self.dropped = 0
 

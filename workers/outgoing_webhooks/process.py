@@ -17,6 +17,7 @@ from threading import Event, Thread
 import structlog
 
 from orderwright.application.concurrency.polling import PollingLoop
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.feed.subscriptions import lease_name
 from orderwright.application.leases.manager import LeaseManager
@@ -105,7 +106,7 @@ class WebhookSender:
         self._threads = {key: thread for key, thread in self._threads.items() if thread.is_alive()}
         for key, endpoint in self._enabled.items():
             if key not in self._threads:
-                self._threads[key] = Thread(
+                self._threads[key] = OwnThread(
                     target=self._serve, args=[endpoint], name=endpoint.subscription, daemon=True
                 )
                 self._threads[key].start()

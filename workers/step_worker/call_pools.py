@@ -14,6 +14,7 @@ from queue import Empty, SimpleQueue
 from msgspec import Struct
 
 from orderwright.application.concurrency.greenlets import GreenletScheduler
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.ports.health_queries import LimitCause
 from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison, RateLimited
@@ -183,7 +184,7 @@ class ThreadCallPool(CallPool):
         self._queue.put(None)
 
     def _spawn(self, caller: Caller) -> None:
-        threading.Thread(target=self._work, args=(self, caller), name=self.dependency, daemon=True).start()
+        OwnThread(target=self._work, args=(self, caller), name=self.dependency, daemon=True).start()
 
     def _retire_if_surplus(self, caller: Caller) -> bool:
         with self._lock:

@@ -12,6 +12,7 @@ from queue import Full, Queue
 
 import structlog
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 
@@ -30,7 +31,7 @@ class UnknownOrderHandler:
         self._dead_letter = dead_letter
         self._wakeups: Queue[tuple[Inbound, Sequence[str]] | None] = Queue(MAX_PENDING_CHECKS)
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="unknown-orders", daemon=True)
+        self._thread = OwnThread(target=self._run, name="unknown-orders", daemon=True)
 
     def start(self) -> None:
         """Start the background thread."""

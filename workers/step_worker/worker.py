@@ -18,6 +18,7 @@ import structlog
 
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, Grants
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
@@ -176,7 +177,7 @@ class StepWorker:
             except BaseException as error:  # noqa: BLE001 - re-raised by `StepWorker.run`
                 self.fail(error)
 
-        thread = threading.Thread(target=run, name=name, daemon=True)
+        thread = OwnThread(target=run, name=name, daemon=True)
         thread.start()
         return thread
 

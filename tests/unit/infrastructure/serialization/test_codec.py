@@ -12,7 +12,6 @@ from orderwright.application.ports.store import Meta
 from orderwright.domain import order as orders
 from orderwright.domain.errors import Poison, UnknownEvent
 from orderwright.domain.event_types import EVENT_TYPES
-from orderwright.domain.order import HoldPlaced
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.text import Text
@@ -180,5 +179,7 @@ def test_only_events_can_be_stored() -> None:
 
 
 def test_a_sentence_with_values_is_stored_as_a_plain_string():
-    event = HoldPlaced(reason="MANUAL", note=Text("Check ", eur(1250)), by="staff", at=NOON)
+    event = orders.HoldPlaced(
+        reason=orders.HoldReason.PAYMENT_REVIEW, note=Text("Check ", eur(1250)), by="staff", at=NOON
+    )
     assert decode(*encode(event)).note == "Check EUR 12.50"
