@@ -7,17 +7,21 @@ insert into the preloaded database scan thousands of events.
 The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
 The others come from one short round of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`. The
 deployments of `checkout` store label files, and one further run without them gives their cost.
+
+Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts do not depend on the speed of the machine.
 """
 
 import argparse
 import signal
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import dataclass
 
 import psycopg
 
-from benchmarks import checkout, growth
+from benchmarks import checkout, growth, idle
 from benchmarks.backorders import measure_backorders
 from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
@@ -32,6 +36,7 @@ PRELOADED_EVENTS = 60_000
 COMMITS_S = 2.0
 CHECKOUT_ORDERS = 1_000
 OLDER_ORDERS, TODAYS_ORDERS = 4_000, 200
+IDLE_WARMUP_S, IDLE_S = 40, 60
 SLOW_TRIGGER = """
     CREATE FUNCTION scan_events() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN PERFORM count(data) FROM (SELECT data FROM events LIMIT 5000) AS older; RETURN NEW; END $$;
@@ -40,7 +45,7 @@ SLOW_TRIGGER = """
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ratio:
-    """A measured ratio and its upper bound."""
+    """A measured ratio or count, and its upper bound."""
 
     name: str
     value: float
@@ -109,6 +114,18 @@ def growth_ratios() -> list[Ratio]:
     ]
 
 
+def idle_counts(installation: idle.Installation) -> list[Ratio]:
+    """The limits allow for the pools, which are still shrinking after the start."""
+    time.sleep(IDLE_WARMUP_S)
+    cost = installation.measure(IDLE_S)
+    return [
+        Ratio(name="idle: statements per second", value=cost.statements.total() / cost.seconds, bound=7),
+        Ratio(name="idle: new database sessions in a minute", value=cost.sessions.total(), bound=5),
+        Ratio(name="idle: connections", value=cost.connections.total(), bound=19),
+        Ratio(name="idle: Stripe reads in a minute", value=cost.stripe_reads, bound=3),
+    ]
+
+
 def _cost(results: list[Figures]) -> float:
     return min(result.worker_us + result.postgres_us for result in results)
 
@@ -120,9 +137,11 @@ def main() -> None:
     options, started = parser.parse_args(), time.monotonic()
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
-    results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios()]
+    with ThreadPoolExecutor(1) as background, ExitStack() as stack:
+        counts = background.submit(idle_counts, idle.Installation(stack, orders=0))
+        results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *counts.result()]
     for ratio in results:
-        status = "ok" if ratio.value <= ratio.bound else "TOO SLOW"
+        status = "ok" if ratio.value <= ratio.bound else "TOO HIGH"
         sys.stdout.write(f"{ratio.name:66}{ratio.value:>7.2f}  at most {ratio.bound:>4}  {status}\n")
     sys.stdout.write(f"took {time.monotonic() - started:.0f} s\n")
     sys.exit(any(ratio.value > ratio.bound for ratio in results))

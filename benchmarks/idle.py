@@ -41,6 +41,7 @@ from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 
 EXECUTABLE = Path(sys.executable).with_name("orderwright")
+MEMORY_DIRECTORY = "/dev/shm"  # noqa: S108 - for the heartbeats, which the systemd unit also keeps in memory
 DAY_S = 86_400
 TIMEOUT_S = 600
 ADDRESS = {
@@ -143,7 +144,7 @@ class Installation:
         settings = {
             "config": str(self._directory / "orderwright.toml"),
             "data_dir": str(self._directory),
-            "runtime_dir": str(self._directory / "run"),
+            "runtime_dir": stack.enter_context(tempfile.TemporaryDirectory(dir=MEMORY_DIRECTORY)),
             "database_url": dsn,
             "customer_url": "https://orders.shop.example",
             "payment_service": "stripe",
@@ -253,7 +254,7 @@ def main() -> None:
         prog="python -m benchmarks.idle", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--orders", type=int, nargs="+", default=[0, 200], help="orders on the pick list")
-    parser.add_argument("--warmup", type=float, default=90, help="seconds before the measurement")
+    parser.add_argument("--warmup", type=float, default=240, help="seconds in which the pools can shrink")
     parser.add_argument("--seconds", type=float, default=300, help="duration of the measurement")
     parser.add_argument("--compare", type=Path, metavar="EXECUTABLE", help="another checkout's `orderwright` command")
     parser.add_argument("--details", action="store_true", help="list the statements, sessions and connections")
