@@ -42,6 +42,7 @@ from tests.kit.waiting import await_that
 
 EXECUTABLE = Path(sys.executable).with_name("orderwright")
 MEMORY_DIRECTORY = "/dev/shm"  # noqa: S108 - for the heartbeats, which the systemd unit also keeps in memory
+HOUR_S = 3_600
 DAY_S = 86_400
 TIMEOUT_S = 600
 ADDRESS = {
@@ -275,6 +276,8 @@ def main() -> None:
     _print_row("", list(costs))
     for figure in columns[0]:
         _print_row(figure, [f"{column[figure]:,.1f}" for column in columns])
+    if options.seconds < HOUR_S:
+        print("Hourly events and Stripe reads are missing from these figures; measure them with --seconds 3600.")
     for name, cost in costs.items():
         if other := costs.get(f"{name}, other"):
             print(f"CPU time, {name} / other checkout: {sum(cost.cpu_s.values()) / sum(other.cpu_s.values()):.2f}")
