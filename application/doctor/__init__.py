@@ -6,7 +6,6 @@ A check is skipped if one that it depends on has failed, so that each cause is r
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
-from threading import Thread
 
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.lazy_logger import get_logger
