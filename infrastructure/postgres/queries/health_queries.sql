@@ -208,7 +208,7 @@ SELECT h.name FROM holders h WHERE h.expires_at > clock_timestamp() ORDER BY h.n
 
 -- name: is_stopped
 -- The row of a projector's lease outlasts the process. With etcd, it is in `fences`.
-SELECT NOT EXISTS (SELECT FROM holders h WHERE h.expires_at > clock_timestamp())
+SELECT NOT EXISTS (SELECT FROM holders h WHERE h.expires_at > clock_timestamp() AND NOT holder_is_gone(h.id))
     AND (EXISTS (SELECT FROM leases l WHERE starts_with(l.name, 'projector'))
         OR EXISTS (SELECT FROM fences f WHERE starts_with(f.name, 'projector')))
 
