@@ -90,7 +90,7 @@ def _validate(validate: Callable[[Money, str], object], amount: Money, token: st
     except CommandRefused:
         raise
     except Exception as error:  # noqa: BLE001 - its message may quote the token
-        log.warning("the provider's `validate` failed, so the token was not checked", error=type(error).__name__)
+        log.warning("the provider's `validate` failed, so the token was not checked", reason=type(error).__name__)
 
 
 def _parse_webhook(name: str, parse: WebhookParser, headers: Mapping[str, str], body: bytes) -> WebhookEvent | None:

@@ -144,7 +144,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
         try:
             adapter.close()
         except Exception as error:  # noqa: BLE001 - the work is done, so the process must not report a failure
-            log.warning("cannot close an adapter", service=self.service, error=type(error).__name__)
+            log.warning("cannot close an adapter", service=self.service, reason=type(error).__name__)
 
     def is_selected(self, settings: Settings) -> bool:
         """Return whether the setting of this provider's service names it."""

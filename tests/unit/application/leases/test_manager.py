@@ -310,8 +310,10 @@ def test_scheduling_code_does_not_read_wall_clock() -> None:
         path for path in sources if re.search(r"\btime\.time|datetime\.(now|utcnow|today)", path.read_text("utf-8"))
     ]
     assert len(sources) > 100
-    assert readers == [  # no deadline depends on them
+    assert set(readers) == {  # no deadline depends on them
         ROOT / "application/time_input.py",  # resolves the times that users type
         ROOT / "workers/step_worker/call_pools.py",  # aligns the latency probes of all workers
         ROOT / "entrypoints/web/incoming_webhooks.py",  # checks the age of a signature
-    ]
+        ROOT / "entrypoints/bootstrap/doctor.py",  # reports the age of a backup
+        ROOT / "entrypoints/bootstrap/monitoring.py",  # reports the age of the last alert scan
+    }
