@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from orderwright.application.submission import FieldError
+from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.public_model import PublicModel
 
 
@@ -36,3 +36,11 @@ class Refused(PublicModel):
 
 
 Outcome = Accepted | AlreadyKnown | Refused
+
+
+def to_refusal(outcome: Refused) -> Refusal:
+    """Return the exception that a client raises for a rejected order."""
+    refusal = Refusal(outcome.errors, order_id=outcome.order_id)
+    if outcome.is_known:
+        refusal.code = "order_conflict"
+    return refusal

@@ -23,11 +23,10 @@ from orderwright.application.commands.key_spellings import check_key
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
-from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused, to_refusal
 from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.application.shipping.batch_types import PrintBatch
-from orderwright.application.submission import Refusal
 from orderwright.application.submission.input_types import Document
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
 from orderwright.domain.event import Event
@@ -157,7 +156,7 @@ class Client:
         """
         [outcome] = self.submit_many([order])
         if isinstance(outcome, Refused):
-            raise Refusal(outcome.errors, order_id=outcome.order_id)
+            raise to_refusal(outcome)
         return outcome
 
     def submit_many(self, orders: Iterable[Document]) -> list[Outcome]:

@@ -21,7 +21,7 @@ from uuid import uuid4
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches, batches_by_bytes
 from orderwright.application.diagnostics.trace_context import trace_headers
-from orderwright.application.intake.outcomes import Outcome, Refused
+from orderwright.application.intake.outcomes import Outcome, Refused, to_refusal
 from orderwright.application.intake.reply_codec import decode_outcome
 from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, Refusal, parse_order
@@ -96,7 +96,7 @@ class OrderProducer:
         """
         outcome = self._submit([order])[0]
         if isinstance(outcome, Refused):
-            raise Refusal(outcome.errors, order_id=outcome.order_id)
+            raise to_refusal(outcome)
         return outcome.order_id
 
     def submit_many(self, orders: Iterable[Document]) -> Iterator[Outcome]:

@@ -11,7 +11,7 @@ import pytest
 import urllib3
 from msgspec.structs import replace
 
-from orderwright import OrderDesk
+from orderwright import OrderDesk, Refusal
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest
 from orderwright.domain import outside
@@ -122,8 +122,16 @@ def test_a_client_gets_each_documented_code(operator, client):
     assert refusal(client.execute, c.MarkCollected("done")).code is None
 
 
+def test_submit_distinguishes_an_order_conflict_from_an_invalid_order(client):
+    client.submit(document())
+    errors = [refusal(client.submit, order) for order in (document(service="express"), document(total=-1))]
+    assert [(type(error), error.code) for error in errors] == [
+        (Refusal, "order_conflict"),
+        (Refusal, "invalid_request"),
+    ]
+
+
 def test_an_order_conflict_has_its_code_over_http(api):
-    """`Client.submit` returns `Refused` instead of raising an exception."""
     post = partial(
         urllib3.request, "POST", f"{api.url}/api/v1/orders", headers={"Authorization": f"Bearer {api.token}"}
     )
