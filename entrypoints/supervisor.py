@@ -55,6 +55,7 @@ class Supervisor:
 
     `environment` is the children's entire environment; changes apply to later starts. `recover_database` is called
     every second and returns True if it restarted the database. `notify` receives messages for the user.
+    `should_restart` receives the name and exit code of a child. If it returns False, no child is restarted any more.
     """
 
     def __init__(
@@ -64,12 +65,14 @@ class Supervisor:
         logs: Path | None = None,
         recover_database: Callable[[], bool] = lambda: False,
         notify: Callable[[str], object] = lambda _: None,
+        should_restart: Callable[[str, int], bool] = lambda _name, _code: True,
         grace_s: float = 20.0,
     ) -> None:
         self.environment = {**environment, "PYTHONPATH": _import_path()}
         self._logs = logs
         self._recover_database = recover_database
         self._notify = notify
+        self._should_restart = should_restart
         self._grace_s = grace_s
         self._lock = threading.Lock()
         self._running: dict[str, _RunningChild] = {}
@@ -151,6 +154,9 @@ class Supervisor:
                 running.backoff.reset()
             return
         if running.restart_at is None:
+            if not self._should_restart(running.child.name, code):
+                self._closing.set()
+                return
             pause_s = running.backoff.next_delay()
             running.restart_at = now + pause_s
             self._notify(f"{running.child.name} exited with code {code}; restarting in {pause_s:.1f} s")

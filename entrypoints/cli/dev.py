@@ -17,7 +17,7 @@ from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Unavailable
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.exit_codes import FAILED, REFUSED, Usage
 from orderwright.entrypoints.cli.orders import status_name
 from orderwright.entrypoints.cli.outgoing_webhooks import dev_allowed_networks
 from orderwright.entrypoints.cli.program_name import program
@@ -100,10 +100,12 @@ def dev(  # noqa: PLR0913 - one parameter per option
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         runtime.gateway.refuse_harmful_simulation()
         omitted = _omitted_roles(cli, runtime, sync_shops=sync_shops)
+        startup = _StartupMonitor(stopper)
         supervisor = Supervisor(
             _environment(cli),
             recover_database=runtime.maintenance.restart_embedded_database,
             notify=cli.echo,
+            should_restart=startup.should_restart,
             grace_s=cli.settings.grace_s,
         )
         try:
@@ -124,7 +126,27 @@ def dev(  # noqa: PLR0913 - one parameter per option
             _report_status(cli, runtime, stopper, links, headless=headless)
         finally:
             stopped_cleanly = supervisor.close()
+    if startup.has_failed():
+        raise Misconfigured("`orderwright run` cannot start; correct the configuration error above")
     return 0 if stopped_cleanly else FAILED
+
+
+class _StartupMonitor:
+    """Stops `dev` if `run` rejects its configuration. It gets one retry, because another process may take its port."""
+
+    def __init__(self, stopper: Stopper) -> None:
+        self._stopper = stopper
+        self._exit_codes: list[int] = []
+
+    def has_failed(self) -> bool:
+        return self._exit_codes == [REFUSED, REFUSED]
+
+    def should_restart(self, name: str, code: int) -> bool:
+        if name == "run":
+            self._exit_codes.append(code)
+        if self.has_failed():
+            self._stopper.stop()
+        return not self.has_failed()
 
 
 def _confirm_real_shipping(cli: Cli, runtime: "Runtime") -> bool:

@@ -107,3 +107,11 @@ def _is_alive(pid: int) -> bool:
         return "Z" not in Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except OSError:
         return False
+
+
+def test_dev_exits_if_run_rejects_the_configuration(standalone: Program) -> None:
+    (standalone.folder / "orderwright.toml").write_text('custom_steps = ["no_such_module:step"]')
+    result = standalone.call("dev", "--workers", "1", "--headless", "--data-dir", "data")
+    assert result.code == 3
+    assert "no_such_module" in result.err
+    assert "`orderwright run` cannot start" in result.err
