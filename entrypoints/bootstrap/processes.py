@@ -53,7 +53,9 @@ def step_worker(
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     if gateways is None:
         runtime.gateway.require_settings()
-    log_durability(runtime.storage.durability())
+    durability = runtime.storage.durability()
+    if gateways is None:  # a test pipeline has a temporary database
+        log_durability(durability)
     process_config.check_business_rules(runtime.settings)
     steps, inbox = set(steps), None
     steps |= {step for step, definition in DEFINITIONS.items() if definition.implied_by in steps}

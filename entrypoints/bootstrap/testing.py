@@ -1,5 +1,6 @@
 """Build the pytest plugin's temporary databases, and its pipeline, which runs in the calling thread with fakes."""
 
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -12,10 +13,13 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.sql import SQL, Identifier, Literal
 from pydantic import SecretStr
 
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import processes
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
@@ -63,6 +67,8 @@ class InProcessPipeline:
         self._worker = processes.step_worker(runtime, gateways=self._gateways(runtime)).worker
         runtime.on_close(self._worker.calls.close)
         self._store = runtime.storage.store()
+        self._keys = runtime.storage.key_store()
+        self._printed_errors: set[str] = set()
         self._forwarder = processes.outbox_forwarder(runtime)
         projections = runtime.storage.projections()
         projections.install()
@@ -92,8 +98,20 @@ class InProcessPipeline:
         loop.apply_settings(replace(loop.settings, paused=paused))
         self._worker.mailbox.put(WakeUp(sorted({job.key.order_id for job in due}), lambda: None))
         loop.run_once()
+        self._print_encrypted_errors()
         key, error = due[0].key, due[0].last_error
         return f"the {key.step} job of order {decode_id(key.order_id)}" + (f" ({error})" if error else "")
+
+    def _print_encrypted_errors(self) -> None:
+        """Print each error whose message the log omits, once. A test has no real customers."""
+        for job in self._store.runs():
+            if job.last_error and PLACEHOLDER in job.last_error:
+                [view] = read_views(self._store, [job.key.order_id])
+                error = reveal_message(job.last_error, view, job.key, self._keys)
+                line = f"order {decode_id(job.key.order_id)}: {error}\n"
+                if line not in self._printed_errors:
+                    self._printed_errors.add(line)
+                    sys.stderr.write(line)
 
     def _project(self) -> str:
         result = self._projector.advance()

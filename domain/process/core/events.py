@@ -132,6 +132,8 @@ class ServiceMessageReceived(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def _summary(self) -> str:
+        if self.step is Step.CUSTOM:
+            return "a custom step reported an error or a reason"
         return f"message in the response to {_format_job(self)}"
 
 

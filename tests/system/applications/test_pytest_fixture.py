@@ -1,6 +1,9 @@
 """Under the pytest fixture, an application's module-level clients never reach its real installation."""
 
-from orderwright import Client
+import pytest
+from structlog.testing import capture_logs
+
+from orderwright import Client, CustomStep
 from tests.kit.orders import order_document
 from tests.kit.web.api_server import api_server
 
@@ -67,3 +70,20 @@ def test_only_a_deliberate_order_reaches_the_configured_installation(python, dat
     assert "4 passed" in output
     with Client.connect(database) as client:
         assert [envelope.order_id for envelope in client.events(types=["OrderPlaced"])] == ["deliberate"]
+
+
+def fail(_order, _key):
+    raise RuntimeError("unknown cost center")
+
+
+FAILING_STEP = CustomStep("erp", before="allocate", run=fail)
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"custom_steps": [f"{__name__}:FAILING_STEP"]}])
+def test_the_fixture_prints_the_message_of_a_step_and_no_durability_warning(orderwright_settings, request, capsys):
+    with capture_logs() as logs:
+        pipeline = request.getfixturevalue("orderwright_pipeline")
+        pipeline.client.submit(order_document())
+        pipeline.run_until_idle()
+    assert "unknown cost center" in capsys.readouterr().err
+    assert "may lose accepted orders" not in repr(logs)
