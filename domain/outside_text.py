@@ -41,3 +41,8 @@ def split_quote(message: str) -> tuple[str, str]:
     if not mark:
         return message, ""
     return own + PLACEHOLDER, quoted.removesuffix(_CLOSE)
+
+
+def without_quote(message: str) -> str:
+    """Return the part of a message that may be logged. The error of a business rule is stored with its quoted text."""
+    return message.partition(f": {_OPEN}")[0]

@@ -20,6 +20,7 @@ from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import Order
 from orderwright.domain.order.holds import NAME_FORMAT, RuleHold, is_valid_name
+from orderwright.domain.outside_text import quote
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import OrderLine
@@ -121,7 +122,7 @@ def _call(setting: str, path: str, order: Order, *arguments: object) -> object:
         call = partial(import_object(path), rule_order, *arguments)
         return call_user_code(call, name=f"{setting} {path}", order_id=encode_id(rule_order.order_id))
     except Exception as error:
-        raise Poison(f"{setting} {path} raised {type_and_location(error)}: {error}") from error
+        raise Poison(f"{setting} {path} raised {type_and_location(error)}: {quote(str(error))}") from error
 
 
 def _rule_order(order: Order) -> RuleOrder:

@@ -96,7 +96,8 @@ class Projector:
             log.info("projector.recovered", failures=self._backoff.failures)
             self._backoff.reset()
         for stop in result.stopped:
-            log.error("projection.stopped", projection=stop.name, position=stop.position, reason=stop.reason)
+            advice = "run `orderwright projections status` for the reason"  # which can contain personal data
+            log.error("projection.stopped", projection=stop.name, position=stop.position, advice=advice)
         return self._next_pause_s(result)
 
     def _next_pause_s(self, result: AdvanceResult) -> float:

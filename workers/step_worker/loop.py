@@ -20,6 +20,7 @@ from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry, Ret
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, Meta
 from orderwright.domain.errors import Poison, StoreUnavailable, Transient
+from orderwright.domain.outside_text import without_quote
 from orderwright.domain.process import process_stream
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of, jobs_not_calling
@@ -245,12 +246,12 @@ class WorkerLoop:
             context["traceparent"] = result.order.traceparent
             if settled.state == "dead":
                 self.counters.dead += 1
-                log.error("dead letter", reason=settled.error, **context)
+                log.error("dead letter", reason=without_quote(settled.error or ""), **context)
             elif settled.parked_on:
                 log.debug("job is waiting for a circuit breaker", dependency=settled.parked_on, **context)
             elif settled.error:
                 write = log.warning if is_unexpected(settled.error) else log.info
-                write("job will be retried", reason=settled.error, **context)
+                write("job will be retried", reason=without_quote(settled.error), **context)
 
     def _drop_fenced_order(self, order_id: str, inputs: Inputs) -> None:
         """Drop an order after a fencing failure, so that its remaining jobs are released for the new owner."""

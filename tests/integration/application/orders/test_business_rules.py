@@ -3,6 +3,7 @@
 import asyncio
 import sys
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -103,10 +104,12 @@ def test_the_first_warehouse_with_stock_ships_and_an_omitted_one_never_does(shop
         ("rank", [None, [], "north", ["west"], [["north"]]]),
     ],
 )
-def test_a_failing_rule_stops_only_its_order(shop, rules, worker, name, invalid):
+def test_a_failing_rule_stops_only_its_order(shop, rules, worker, monkeypatch, name, invalid):
+    log = Mock()
+    monkeypatch.setattr("orderwright.workers.step_worker.loop.log", log)
     results = {
         f"bad{n}": result
-        for n, result in enumerate([*invalid, KeyError("zone"), SystemExit(1), asyncio.CancelledError()])
+        for n, result in enumerate([*invalid, KeyError("a@example.com"), SystemExit(1), asyncio.CancelledError()])
     }
     default = getattr(rules, name)
 
@@ -121,7 +124,11 @@ def test_a_failing_rule_stops_only_its_order(shop, rules, worker, name, invalid)
     drive(shop, lambda: shop.closed("good") and len(shop.store.dead_letters()) == len(results), wake_ready_jobs=True)
     reasons = [record.reason for record in shop.store.dead_letters()]
     assert all(f"rules_under_test:{name}" in reason for reason in reasons)
-    assert any("raised KeyError at test_business_rules.py" in reason for reason in reasons)
+    assert any(
+        "raised KeyError at test_business_rules.py" in reason and "a@example.com" in reason for reason in reasons
+    )
+    assert "raised KeyError" in repr(log.mock_calls)
+    assert "a@example.com" not in repr(log.mock_calls)
     assert not any(shop.view(order_id).order.assignments for order_id in results)
 
 

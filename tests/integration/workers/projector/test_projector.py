@@ -122,12 +122,13 @@ def test_projector_resumes_after_database_outage() -> None:
     assert [entry["event"] for entry in logs] == ["projector.waiting", "projector.recovered"]
 
 
-def test_a_stopped_projection_is_logged_with_position_and_reason() -> None:
-    stop = Stopped(name="order_summary", position=7, reason="unknown")
+def test_a_stopped_projection_is_logged_with_its_position_but_not_its_reason() -> None:
+    stop = Stopped(name="order_summary", position=7, reason="KeyError: customer@example.com")
     with structlog.testing.capture_logs() as logs:
         run(AdvanceResult(stopped=[stop]))
     (entry,) = logs
     assert (entry["log_level"], entry["projection"], entry["position"]) == ("error", "order_summary", 7)
+    assert "customer@example.com" not in repr(entry)
 
 
 def test_repeated_stop_closes_projections_once() -> None:
