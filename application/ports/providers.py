@@ -83,7 +83,8 @@ class Provider(Struct, frozen=True, kw_only=True):
         build: Returns a new, thread-safe adapter. If the adapter has the method `mode()`, it must return "test" or
             "live". If it has `close()`, Orderwright calls that when it no longer needs the adapter.
         checkout_prefixes: The prefixes of the tokens that name one payment made at the checkout. `("",)` matches every
-            token. Prefixes require a `PaymentReader` and the setting `sync_payments`. None means unknown.
+            token. Prefixes require a `PaymentReader` and the setting `sync_payments`. A payment provider must state
+            this field, as `()` if it charges only saved cards.
         validate: Receives the amount and token of each submitted order, and raises `InvalidPayment` to reject it. It
             must make no request.
         webhooks: Returns the parser of the provider's webhooks, or None to accept none. The parser receives the

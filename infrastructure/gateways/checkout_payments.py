@@ -16,7 +16,7 @@ from typing import TypeVar
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
-from orderwright.domain.errors import OutcomeUnknown, Poison, StoreUnavailable, Transient
+from orderwright.domain.errors import OutcomeUnknown, Poison, StoreUnavailable, Transient, Unavailable
 
 T = TypeVar("T")
 
@@ -42,14 +42,17 @@ class CheckoutPayments:
         """Decline another order's checkout payment. Bind every other payment, for webhooks and `reconcile`."""
         if self.bindings is None:
             return send()
-        is_checkout = request.token.startswith(self.prefixes() or ())
-        if is_checkout and self._belongs_to_another(request.token, request.order_id):
+        try:
+            is_checkout = may_be_checkout = request.token.startswith(self.prefixes() or ())
+        except Unavailable:  # payments may work although the health check fails
+            is_checkout, may_be_checkout = False, True
+        if may_be_checkout and self._belongs_to_another(request.token, request.order_id):
             return _TAKEN
         response = send()
         match response:
             case outside.PaymentAuthorized() | outside.PaymentCaptured():
                 is_own = self._claim(response.reference, request.order_id)
-                if not is_own and (is_checkout or isinstance(response, outside.PaymentCaptured)):
+                if not is_own and (may_be_checkout or isinstance(response, outside.PaymentCaptured)):
                     return _TAKEN
             case outside.Pending() if is_checkout:
                 response = outside.PendingCheckout(reference=response.reference, after=response.after)
@@ -85,7 +88,12 @@ class CheckoutPayments:
         return self.prefixes() is None and bindings is not None and not _query(bindings.has_only_reusable_tokens)
 
     def _read_token(self, request: outside.ReadPayments, token: str) -> outside.PaymentState | None:
-        prefixes = self.prefixes()
+        try:
+            prefixes = self.prefixes()
+        except Unavailable:
+            if request.references and len(request.tokens) == 1 and not request.is_abandoned:
+                return None  # the references already identify the payment of the order's only token
+            raise
         if prefixes is None:
             try:
                 return self.read_token(request.order_id, token) if request.is_abandoned else None

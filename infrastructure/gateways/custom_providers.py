@@ -33,6 +33,11 @@ def describe(service: Service, path: str) -> ProviderDescription:
     else:
         declared = Provider(name="custom", service=service, build=lambda _options: target())
     _check_declaration(declared, service, path)
+    if declared is target and service == "payment" and declared.checkout_prefixes is None:
+        raise Misconfigured(
+            f"payment_service: {path} must state `checkout_prefixes`, so that workers can refund a cancelled prepaid "
+            "order. List the prefixes of the tokens that name a checkout payment, or use `()` for saved cards only"
+        )
 
     def build(context: AdapterContext) -> Any:  # noqa: ANN401 - an adapter
         with _loading(service, path):

@@ -44,7 +44,10 @@ class HttpPaymentGateway(_HttpAdapter):
         if self._health is None:
             response = self._pool.get("/healthz")
             if response.status != 200 and response.status not in http_endpoints.NO_HEALTH_CHECK:
-                raise Unavailable(f"the health check returned status {response.status}")
+                raise Unavailable(
+                    f"the payment service answers `GET /healthz` with status {response.status}, so its checkout tokens "
+                    "are unknown; make that path accept `service_token` and return 200, or 404 to declare nothing"
+                )
             self._health = Health.parse(response.body)
         prefixes = self._health.checkout_prefixes
         return None if prefixes is None else tuple(prefixes)

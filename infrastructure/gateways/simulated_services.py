@@ -79,11 +79,14 @@ class SimulationGuard:
         own = self._settings.of_warehouse(warehouse) if is_configured else self._settings
         kind = _kind(service, _choice(service, own), own)
         found = find_simulated_services(self._settings)
-        suspects = {*found.simulated, *(name for name in found.unknown if name != service)}
+        same_server = {name for name in ("payment", "carrier") if _choice(name, own) == _choice(service, own)}
+        suspects = {*found.simulated, *(set(found.unknown) - same_server - {service})}
         has_counterpart = found.live_connections or any(providers.must_be_real(name, own) for name in suspects)
         if kind == "unknown" and has_counterpart:
             raise Unavailable(
-                f"the {service} service fails its health check, so its mode is unknown; run `orderwright doctor`"
+                f"the {service} service fails its health check, so its mode is unknown, and live and simulated "
+                "services must not be combined; make its `GET /healthz` (or its adapter's `mode`) succeed, and check "
+                "it with `orderwright doctor`"
             )
         try:
             self._refuse(found)

@@ -293,7 +293,7 @@ def test_options_come_from_the_file_from_secret_files_and_from_variables(declare
     secret.write_text("first-secret\n")
     config = tmp_path / "orderwright.toml"
     config.write_text(f'[providers.toy]\nretries = 3\nregion = "eu"\napi_key_file = "{secret}"\n')
-    declare(adapters.Provider(name="toy", service="payment", build=lambda options: options))
+    declare(adapters.Provider(name="toy", service="payment", build=lambda options: options, checkout_prefixes=()))
     environment = {"ORDERWRIGHT_PROVIDER_TOY_REGION": "us"}
     settings, _ = load({"payment_service": CUSTOM}, environment=environment, file=config)
     options = Gateway(settings, ExitStack()).single_service("payment").payments
@@ -335,6 +335,7 @@ def test_the_adapter_of_a_factory_is_closed_with_the_worker_and_not_by_a_health_
         ({"name": "stripe"}, {}, "is reserved"),
         ({"name": "a/b"}, {}, "lowercase letters and digits"),
         ({"checkout_prefixes": "pay_"}, {}, "must be a tuple"),
+        ({"checkout_prefixes": None}, {}, "must state `checkout_prefixes`"),
     ],
 )
 def test_workers_and_doctor_refuse_an_unusable_declaration(declare, example, changes, settings, message):

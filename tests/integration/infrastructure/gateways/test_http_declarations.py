@@ -11,7 +11,8 @@ from werkzeug.serving import make_server
 
 from orderwright.application.settings.loader import load
 from orderwright.domain.errors import Misconfigured, Poison, Unavailable
-from orderwright.domain.outside import ReadPayments, VoidPayment
+from orderwright.domain.outside import ANOTHER_ORDER, AuthorizePayment, ReadPayments, VoidPayment
+from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap.external_services import Gateway
 from tests.kit.payments.storage import Bindings
 
@@ -44,6 +45,7 @@ def service():
             values = OFFLINE | {"payment_service": f"http://127.0.0.1:{server.port}", "sync_payments": True} | values
             return Gateway(load(values, environment={})[0], stack).router(Bindings(), None)
 
+        service.url = f"http://127.0.0.1:{server.port}"
         service.router = router
         yield service
 
@@ -73,6 +75,31 @@ def test_a_service_without_the_health_check_declares_nothing_and_is_still_called
     router = service.router(carrier_service=SIMULATED)
     assert read(router, "tr_1") == {}
     assert router.call(VOID, inquire_first=False).reference == "void-1"
+
+
+@pytest.mark.parametrize("status", [401, 500])
+def test_a_failing_health_check_delays_only_the_reading_of_unused_tokens(service, status):
+    authorized = {"result": "authorized", "reference": "payment-1", "expires_at": "2099-01-01T00:00:00Z"}
+    authorized |= {"amount": 600, "currency": "EUR"}
+    service.bodies |= {
+        "/healthz": status,
+        "/payments/authorizations": authorized,
+        "/payments/authorizations/payment-1": PAID,
+    }
+    router = service.router(carrier_service=service.url, warehouse_service=f"{__name__}:SimpleNamespace")
+
+    def authorize(order_id):
+        request = AuthorizePayment(
+            key=f"{order_id}:auth:1", order_id=order_id, amount=Money(amount=600, currency="EUR"), token="tr_1"
+        )
+        return router.call(request, inquire_first=False)
+
+    assert authorize("o1").reference == "payment-1"
+    assert authorize("o2").code == ANOTHER_ORDER
+    sync = ReadPayments(order_id="o1", references=("payment-1",), tokens=("tr_1",))
+    assert list(router.read_payments(sync).states) == ["payment-1"]
+    with pytest.raises(Unavailable, match=f"`GET /healthz` with status {status}.*return 200, or 404"):
+        read(router, "tr_2", is_abandoned=True)
 
 
 def test_declared_tokens_require_the_payment_sync(service):
