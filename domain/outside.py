@@ -413,7 +413,7 @@ class PickStatus(Struct, frozen=True, kw_only=True):
 
 
 class StandDownPick(Struct, frozen=True, kw_only=True):
-    """Request to cancel a pick. The response is `Refused` if it is too late."""
+    """Request to cancel a pick. The response is `RequestRejected` if it is too late."""
 
     key: str
     reference: str
@@ -685,7 +685,7 @@ class Warehouse(Protocol):
         """Return the status of a pick."""
 
     def stand_down(self, request: StandDownPick) -> PickStoodDown | Refused | Pending:
-        """Cancel a pick. Return `Refused` if it is too late."""
+        """Cancel a pick. Return `RequestRejected` if it is too late."""
 
     def inquire(self, request: PickRequest) -> PickAnswer | None:
         """Look up the result of an earlier request. Return None if the warehouse has no record of it."""

@@ -10,6 +10,10 @@ from itertools import pairwise
 from types import ModuleType, NoneType, UnionType
 from typing import Annotated, Literal, Union, get_args, get_origin
 
+from orderwright.adapters import RequestRejected
+
+_PUBLIC_NAMES: dict[type, str] = {NoneType: "None", RequestRejected: "RequestRejected"}
+
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Format a table without its empty columns. Return "" if there are no rows."""
@@ -42,8 +46,8 @@ def type_name(annotation: object) -> str:
         return " | ".join(map(repr, arguments))
     if origin:
         return f"{type_name(origin)}[{', '.join(map(type_name, arguments))}]"
-    if annotation is NoneType:
-        return "None"
+    if isinstance(annotation, type) and annotation in _PUBLIC_NAMES:
+        return _PUBLIC_NAMES[annotation]
     return "..." if annotation is ... else getattr(annotation, "__name__", str(annotation))
 
 

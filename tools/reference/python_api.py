@@ -66,7 +66,8 @@ def _members(cls: type) -> list[str]:
 
 
 def _signature(function: Callable[..., object], exported_as: str = "") -> str:
-    signature = inspect.signature(function)
+    is_adapter_type = function.__module__ == adapters.RequestRejected.__module__  # its references need public names
+    signature = inspect.signature(function, eval_str=is_adapter_type)
     parts = []
     for name, parameter in signature.parameters.items():
         if parameter.kind is parameter.KEYWORD_ONLY and not any(part.startswith("*") for part in parts):
