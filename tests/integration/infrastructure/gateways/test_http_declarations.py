@@ -94,6 +94,7 @@ def test_a_failing_health_check_delays_only_the_reading_of_unused_tokens(service
         )
         return router.call(request, inquire_first=False)
 
+    router.checkouts.bindings.bind = {}.setdefault  # the first order keeps a payment
     assert authorize("o1").reference == "payment-1"
     assert authorize("o2").code == ANOTHER_ORDER
     sync = ReadPayments(order_id="o1", references=("payment-1",), tokens=("tr_1",))
