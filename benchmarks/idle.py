@@ -7,8 +7,8 @@ same period.
 
 Statements and new sessions are counted in PostgreSQL's log, so its CPU time includes that logging. Connections are the
 median of one sample per second. Figures per day and per month are extrapolated, so they include only the timers that
-expire within `--seconds`; the hourly ones need 3,600 or more. At the end, one order is sent to the API and timed from
-its acceptance to the pick list.
+expire within `--seconds`. The workers poll Stripe more often for about an hour after the benchmark's own payments. At
+the end, one order is sent to the API and timed from its acceptance to the pick list.
 """
 
 import argparse
@@ -277,7 +277,7 @@ def main() -> None:
     for figure in columns[0]:
         _print_row(figure, [f"{column[figure]:,.1f}" for column in columns])
     if options.seconds < HOUR_S:
-        print("Hourly events and Stripe reads are missing from these figures; measure them with --seconds 3600.")
+        print("The Stripe reads and events of a quiet day need --warmup 4500 --seconds 3600.")
     for name, cost in costs.items():
         if other := costs.get(f"{name}, other"):
             print(f"CPU time, {name} / other checkout: {sum(cost.cpu_s.values()) / sum(other.cpu_s.values()):.2f}")
