@@ -30,10 +30,10 @@ def examine(
 
 
 def stopped(diagnosis: JobDiagnosis) -> Iterator[Finding]:
-    """Fail if no process is running, unless the installation has yet to start for the first time."""
+    """Warn if the installation has run before and is not running. A failure would block scripts that check, then start."""
     if diagnosis.is_stopped():
         why = "Orderwright has run on this database before, but no process is running now"
-        yield Finding.fail("stopped", why, fix="start `orderwright run` or its service, and read its log if it exits")
+        yield Finding.warn("stopped", why, fix="start `orderwright run` or its service, and read its log if it exits")
 
 
 def allocation(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:

@@ -51,6 +51,7 @@ SECRETS: Mapping[str, str] = {
     "database_url": f"postgresql://somebody:canary-of-database@{UNREACHABLE}/shop",
 }
 BASE_SECRETS = ("master_key", "previous_master_key", "service_token")
+PROVIDER_SECRET = "canary-of-a-custom-provider"
 SERVICE_SECRETS = ("stripe_secret_key", "stripe_webhook_secret", "mail_password")
 
 
@@ -83,13 +84,14 @@ def collect_output(shop: Deployment) -> Iterator[tuple[str, bytes]]:
 
 def test_every_kind_of_secret_is_set() -> None:
     secret = {name for name, field in Settings.model_fields.items() if "SecretStr" in str(field.annotation)}
-    assert secret == {*SECRETS, *SERVICE_SECRETS}
+    assert secret == {*SECRETS, *SERVICE_SECRETS, "providers"}
 
 
 def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
     with fake_providers() as services, echo_servers() as (echo_url, echo_smtp_port):
         settings = {
             **SHORT_TIMEOUTS,
+            **environment(provider_custom_api_key=PROVIDER_SECRET),
             **environment(**{name: SECRETS[name] for name in BASE_SECRETS}, attempts="3", retries="mail:attempts=3"),
         }
         plan = DeploymentConfig(settings=settings, behaviour=NO_FAULTS, roles=[*ROLES, "web"], services=services)
@@ -124,7 +126,7 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
             ):
                 _run_commands(shop, fault, "doctor")
             _run_commands(shop, {"DATABASE_URL": SECRETS["database_url"]}, "doctor", "migrate up", "orders list")
-            secrets = [*SECRETS.values(), *_credentials(shop, services)]
+            secrets = [*SECRETS.values(), PROVIDER_SECRET, *_credentials(shop, services)]
             outputs = list(collect_output(shop))
     leaks = {
         (source, secret)

@@ -51,7 +51,7 @@ def test_orders_with_special_characters_in_ids_are_fulfilled(
         "A%2B1+1:capture:1",
         "50%2525+1:capture:1",
     }
-    assert [entry["check"] for entry in failures(program, simulator)] == ["stopped"]
+    assert failures(program, simulator) == []
     (tmp_path / "count.csv").write_text("warehouse,sku,on_hand\nMAIN,PO EARTH 12,9\nMAIN,MUG-GR\u00dcN/L,17\n")
     differences = program.call("reconcile", "--json", "--gateway-url", simulator.url, "--count", "count.csv").json()
     assert [(entry["kind"], entry["subject"]) for entry in differences] == [("count", "stock-MAIN+MUG-GR\u00dcN/L")]

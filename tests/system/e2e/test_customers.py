@@ -92,4 +92,4 @@ def _assert_consistent(program: Program, simulator: Simulator) -> None:
     assert program.call("reconcile", "--gateway-url", simulator.url).code == 0
     doctor = program.call("doctor", "--verify-all", "--json", "--gateway-url", simulator.url).json()
     unsafe = {"fsync", "synchronous_commit", "full_page_writes"}  # disabled on the test server
-    assert {entry["check"] for entry in doctor if entry["state"] == "fail"} - unsafe == {"stopped"}
+    assert [entry for entry in doctor if entry["state"] == "fail" and entry["check"] not in unsafe] == []
