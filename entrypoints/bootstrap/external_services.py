@@ -259,6 +259,7 @@ class Webhooks(DatabaseBackedFactory):
     def processor(self, send_wakeups: "SendWakeUps", *, poll_provider: bool = False) -> "InboxProcessor":
         """Build the worker that processes the inbox. Its command handler needs no access to customer keys."""
         from orderwright.application.commands.handler import CommandHandler
+        from orderwright.application.concurrency.ttl_cache import TtlCache
         from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 
         store = self._storage.store()
@@ -266,12 +267,15 @@ class Webhooks(DatabaseBackedFactory):
         reader = providers.webhook_reader(context)
         list_events = reader.list_events if poll_provider else None
         interval = timedelta(seconds=self._settings.payment_poll_interval_s)
+        check_every_s = min(15.0, interval.total_seconds())  # asking whether a poll is due costs a statement
         return InboxProcessor(
             store.webhooks,
             reader.find_order,
             CommandHandler(store=store, send_wakeups=send_wakeups, policy=policy(self._settings)),
             send_wakeups,
-            (lambda: catch_up(store.webhooks, list_events, interval)) if list_events else lambda: None,
+            TtlCache(check_every_s, lambda: catch_up(store.webhooks, list_events, interval))
+            if list_events
+            else lambda: None,
             carriers={provider.name for provider in providers.PROVIDERS if provider.service == "carrier"},
         )
 

@@ -26,7 +26,7 @@ def doctor(
 ) -> int:
     """Check the installation for problems, and show what each problem puts at risk and how to fix it.
 
-    Run it before a restart: it fails for settings that `orderwright run` would refuse. It also fails if Orderwright
+    Run it before a restart: it fails for settings that `orderwright run` would refuse. It warns if Orderwright
     has run before and is stopped now, except with the embedded database. Exits with code 1 if a check fails.
     """
     from orderwright.application.doctor import examine

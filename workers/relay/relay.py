@@ -97,7 +97,7 @@ class Relay:
         self._store = store
         self._send_wakeups = send_wakeups
         self._backlog = backlog
-        self._busy = True  # queue depths are checked only while there are wake-ups to send
+        self._busy_steps = set(Step)  # only queues that just got wake-ups or had a backlog have their depth checked
         self._settings = settings or RelaySettings()
         self._breakers = breakers or AllClosed()
         self._clock = clock
@@ -160,15 +160,16 @@ class Relay:
         if self._skip_standby_poll(assignment):
             return False
         open_steps = jobs_not_calling(self._breakers.limited(), [step for step in Step if step not in self._paused])
+        backlogged = {step for step in open_steps if step in self._busy_steps and self._has_backlog(step)}
         eligible_steps = JobFilter(
-            (step for step in open_steps if not (self._busy and self._has_backlog(step))), excluded=open_steps.excluded
+            (step for step in open_steps if step not in backlogged), excluded=open_steps.excluded
         )
         due = self._store.take_due_wakeups(self._settings.limit, eligible_steps, partition_set=assignment.partitions)
         reach("after_wake_before_publish")
         self._send_wakeups(due)
         reach("after_publish_before_next")
         self.wakeups_sent += len(due)
-        self._busy = bool(due) or len(eligible_steps) < len(open_steps)
+        self._busy_steps = backlogged | {step for step, _ in due}
         return len(due) == self._settings.limit
 
     def _sweep(self, assignment: Assignment) -> None:
