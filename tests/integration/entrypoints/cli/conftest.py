@@ -1,4 +1,3 @@
 """Fixtures for CLI commands that run in the test process."""
 
 from tests.integration.entrypoints.cli.shop_operator import operator  # noqa: F401
-from tests.kit.fixtures.cli import keep_logging_configuration  # noqa: F401
