@@ -112,8 +112,9 @@ def test_second_signal_exits_immediately(
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
+    # The drain waits for the database only until the lease expires.
     with standalone.running(
-        "worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn
+        "worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn, ORDERWRIGHT_LEASE_S="60"
     ) as worker:
         worker.await_output("registered")
         server.stop()
