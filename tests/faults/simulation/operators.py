@@ -72,6 +72,7 @@ class Operators:
             self._manager.resolve(dead_letter.id, bool(reference), reference, OPERATOR)
         elif (
             run.step is Step.REFUND
+            and not self._world.oracle.may_repeat_refund(run)
             and not self._world.oracle.orders[run.order_id].pending_payment_key
             and self._world.services.is_sampled(0.3, "paid elsewhere", dead_letter.id)
         ):

@@ -121,13 +121,18 @@ class Oracle:
             if desired.key in request.carried:
                 self.epochs.pop(desired.key, None)
 
+    def may_repeat_refund(self, key: JobKey) -> bool:
+        """Return whether the job sends a refund that an operator must confirm."""
+        return key.step == "refund" and key.ordinal in self.orders[key.order_id].unconfirmed_refunds
+
     def _grant(self, key: JobKey, epoch: int) -> None:
         if epoch <= self.epochs.get(key, 0):
             self.report(str(key), f"epoch {epoch} was issued after {self.epochs[key]}")
         self.epochs[key] = epoch
 
     def _check_dead_letter(self, key: JobKey, error: str) -> None:
-        if self.failed_attempts[key] < self._attempts and key not in self.expected_dead:
+        is_expected = key in self.expected_dead or self.may_repeat_refund(key)
+        if self.failed_attempts[key] < self._attempts and not is_expected:
             self.report(str(key), f"a dead letter after {self.failed_attempts[key]} attempts: {error}")
         self.failed_attempts[key] = 0
 

@@ -82,6 +82,7 @@ class Order:
     `was_reduced`: a parcel has lost units that the order must still ship.
     `address`: the number of address changes.
     `refunds`: refunds by number.
+    `unconfirmed_refunds`: the numbers of the refunds that may repeat an earlier one, and so wait for an operator.
     `refused_by`: the warehouses that the order must avoid.
     `refund_references`: the gateway's references for completed refunds.
     """
@@ -108,6 +109,7 @@ class Order:
     unpaid: set[str] = field(default_factory=set)
     settled: set[str] = field(default_factory=set)
     refunds: dict[int, dict[str, RefundShare]] = field(default_factory=dict)
+    unconfirmed_refunds: set[int] = field(default_factory=set)
     refund_references: set[str] = field(default_factory=set)
     parcels: dict[str, Parcel] = field(default_factory=dict)
     backorders: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -425,6 +427,9 @@ def _refund_requested(order: Order, order_id: str, event: Any) -> None:
     require(event.number == len(order.refunds) + 1, "refund number out of sequence")
     require(all(share.amount.amount > 0 for share in event.shares) and event.shares, "empty refund")
     order.refunds[event.number] = {share.fulfillment_id: RefundShare(share.amount.amount) for share in event.shares}
+    if event.may_repeat:
+        require(event.number > 1, "the first refund is marked as a possible repetition")
+        order.unconfirmed_refunds.add(event.number)
     if order.taken:  # a prepayment can be refunded before anything ships, as parcel 0
         paid = order.authorized + sum(order.edits.captured(order_id).values())
         shares = [share for refund in order.refunds.values() for share in refund.values()]
