@@ -5,7 +5,7 @@ on individual order lines. This module tries each interpretation and uses the on
 interpretation produces that total, the module rejects the order.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
@@ -53,6 +53,7 @@ class ExportedAmounts:
     `rounding_step` is the number of minor units to which the shop rounds. `tax_percent` is the sum of the tax rates.
     `stated_tax` is the shop's own figure for all tax. It is less than `tax` if a negative fee has tax.
     `balance` is what the customer still owes, and `balance_field` is its name in the export.
+    `payment_methods` names the customer's means of payment. `gift_cards` is the part of `total` that they do not cover.
     """
 
     currency: str
@@ -70,6 +71,8 @@ class ExportedAmounts:
     tax_percent: Decimal = Decimal(0)
     balance: int = 0
     balance_field: str = ""
+    payment_methods: Sequence[str] = ()
+    gift_cards: int = 0
 
 
 def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:

@@ -20,11 +20,12 @@ from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSet
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.ports.store import NO_STREAM
-from orderwright.application.submission import FieldError, content_hash
+from orderwright.application.submission import FieldError, OrderSubmission, content_hash
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced, OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.streams import require_order_id
 
 _OTHER_SHOP = FieldError(
@@ -123,7 +124,17 @@ class Importer:
             outcome = Refused(order_id=order_id, errors=(_OTHER_TOTAL,), is_known=True)
         if isinstance(outcome, Refused) and outcome.is_known:
             self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=content_hash(submission)), tally)
+        elif self._has_other_amount_to_collect(submission, placed):
+            revision = f"cash on delivery {submission.cash_on_delivery}"
+            self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=revision), tally)
         return outcome
+
+    def _has_other_amount_to_collect(self, submission: OrderSubmission, placed: OrderPlaced) -> bool:
+        """Return whether the customer of an unshipped cash on delivery order has paid since its import."""
+        is_comparable = submission.currency == placed.total.currency or not submission.cash_on_delivery
+        if not is_comparable or placed.cash_on_delivery in {0, submission.cash_on_delivery}:
+            return False
+        return can_still_ship(self.handler.load_order(placed.order_id).view)
 
     def _flag(self, command: FlagShopChange, tally: Tally) -> None:
         result = self.handler.execute(command, actor="import")

@@ -19,7 +19,7 @@ MAX_MAPPING_BYTES = 65_536
 OrderField = Literal[
     "order_id", "shop_order_id", "currency", "subtotal", "shipping", "shipping_tax", "tax", "discount", "total",
     "refunded", "outstanding", "shipping_method", "ordered_at", "email", "phone", "note", "gift_message", "channel",
-    "language", "tags", "tax_rate",
+    "language", "tags", "tax_rate", "payment_method",
 ]
 LineField = Literal[
     "sku", "name", "quantity", "unit_price", "amount", "discount", "tax", "line_id", "text", "requires_shipping",

@@ -41,6 +41,10 @@ _POSSIBLE_PICKUP = re.compile(
     r"\bcollect|pick[ _-]?up|abhol|afha+l|ophalen|retrait|recog[ei]|ritiro|retirada|will call"
 )
 _POSSIBLE_EXPRESS = re.compile(r"priority|\brush|urgent|expr[eè]s|next \w+ day|(?<![-\w])([12]|one|two)[ -]?day\b")
+_CASH_ON_DELIVERY = re.compile(
+    r"\bcod\b|(cash|pay(ment)?|collect) (on|upon|at) (delivery|pick ?up|collection)|nachnahme|rembours\b|contrassegno"
+    r"|contra ?re?embolso|contra ?entrega|contre remboursement|paiement à la livraison|za pobraniem|dobírk|ramburs"
+)
 _DAMAGED = "contains U+FFFD, which replaces a character that was lost in a wrong encoding"
 _EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
 
@@ -194,6 +198,8 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
                 **_lines_and_amounts(amounts, payer, options, warnings),
             }
             check_balance(amounts, order["total"], warnings, is_unpaid=bool(reasons))
+            if reasons and (amount := _cash_on_delivery(amounts, order["total"])):
+                order["cash_on_delivery"] = amount
             order |= _optional_fields(
                 details, _service(details, order["shipping"], options, warnings), options, warnings
             )
@@ -234,6 +240,17 @@ def mapped_service(method: str, options: ImportOptions) -> str:
     """Return the service that the shop's settings give the method, or "". Case and spacing do not matter."""
     words = method.casefold().split()
     return next((service for name, service in options.shipping_methods.items() if name.casefold().split() == words), "")
+
+
+def _cash_on_delivery(amounts: ExportedAmounts, total: int) -> int:
+    """Return what the customer of an unpaid order pays on delivery. It is 0 unless the export shows the amount."""
+    names = [re.sub("[_-]", " ", name[:200].casefold()) for name in amounts.payment_methods]
+    matches = [bool(_CASH_ON_DELIVERY.search(name)) for name in names]
+    if not any(matches):
+        return 0
+    if 0 < amounts.balance <= total:
+        return amounts.balance
+    return total - amounts.gift_cards if all(matches) else 0  # another method may have paid a part
 
 
 def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple[ShopChange, ...]:

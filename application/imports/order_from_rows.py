@@ -26,7 +26,7 @@ _OTHER_STATUSES = {
     "*": SkipReason.OTHER_STATUS,
 }
 _EMPTY_IN_ALL_ROWS = "is empty in every row of this order; check that no rows are missing from the file"
-_MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags", "tax_rate"})
+_MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags", "tax_rate", "payment_method"})
 _NUMBER_FIELD = re.compile(
     r"(shipping_|fee_)?(tax|discount)|(sub)?total|shipping|fee|refunded|outstanding|amount|unit_price|quantity"
 )
@@ -176,6 +176,7 @@ class TableOrder(ExportedOrder):
             tax_percent=self._tax_percent(),
             balance=self._sum(order, column("outstanding")),
             balance_field=mapping.order.get("outstanding", [""])[0],
+            payment_methods=self._fields.get("payment_method", "").split(" + "),
         )
         if layout.has_row_charges:
             self._add_row_charges(amounts, rows)

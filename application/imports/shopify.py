@@ -72,6 +72,9 @@ class ShopifyOrder(ExportedOrder):
         current = "current_" if order.has("current_total_price") else ""
         allocated = any(part.array("discount_allocations") for part in items + order.children("shipping_lines"))
         tax = self._money(order, f"{current}total_tax")
+        total = self._money(order, f"{current}total_price")
+        balance = self._unexplained_balance(items, lines, f"{current}total_price")
+        is_balance_known = balance in {0, total} or order.text("currency") == self._currency
         return ExportedAmounts(
             currency=self._currency,
             lines=lines,
@@ -86,9 +89,10 @@ class ShopifyOrder(ExportedOrder):
             stated_tax=tax if order.has(f"{current}total_tax") else None,
             tax_included=order.flag("taxes_included") if order.has("taxes_included") else None,
             discount=0 if allocated else self._money(order, f"{current}total_discounts"),
-            total=self._money(order, f"{current}total_price"),
-            balance=self._unexplained_balance(items, lines, f"{current}total_price"),
+            total=total,
+            balance=balance,
             balance_field="total_outstanding",
+            payment_methods=[str(name) for name in order.array("payment_gateway_names")] if is_balance_known else [],
         )
 
     def details(self) -> Details:

@@ -175,6 +175,7 @@ def _as_rest(order: JsonObject) -> dict[str, object]:
         "current_total_duties": _amount(order, "currentTotalDutiesSet"),
         "current_total_additional_fees": _amount(order, "currentTotalAdditionalFeesSet"),
         "total_outstanding": _amount(order, "totalOutstandingSet"),
+        "payment_gateway_names": order.array("paymentGatewayNames"),
         "line_items": [_line(line) for line in _nodes(order, "lineItems")],
         "shipping_lines": [
             {

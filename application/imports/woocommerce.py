@@ -81,6 +81,7 @@ class WooCommerceOrder(ExportedOrder):
         gift_cards = order.children("gift_cards") + order.children("pw_gift_cards_redeemed")
         # The API rounds every amount to the number of decimals that the shop displays.
         without_decimals = isinstance(order.values["total"], str) and order.text("total").isdecimal()
+        redeemed = sum(card.amount("amount", currency) for card in gift_cards)
         return ExportedAmounts(
             currency=currency,
             lines=[_line(item, currency, self._variant_options(item)) for item in order.children("line_items")],
@@ -94,7 +95,9 @@ class WooCommerceOrder(ExportedOrder):
             tax=order.amount("total_tax", currency) - self._negative_fee_tax(currency),
             stated_tax=order.amount("total_tax", currency) if order.has("total_tax") else None,
             tax_included=False,
-            total=order.amount("total", currency) + sum(card.amount("amount", currency) for card in gift_cards),
+            total=order.amount("total", currency) + redeemed,
+            gift_cards=redeemed,
+            payment_methods=[order.text("payment_method")],
             rounding_step=10 ** EXPONENTS[currency] if without_decimals else 1,
         )
 

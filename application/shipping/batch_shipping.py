@@ -26,6 +26,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment
+from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery, payment_on_delivery
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import may_have_box
 from orderwright.domain.streams import fulfillment_number
@@ -74,6 +75,7 @@ class PlannedShipment:
     contents: str = ""
     question: Question | None = None
     code: str | None = None  # of the refusal that `skipped` describes
+    payment: PaymentOnDelivery | None = None
 
     @property
     def location(self) -> str:
@@ -82,7 +84,7 @@ class PlannedShipment:
     @property
     def digest(self) -> str:
         """A hash of what the preview shows. It is empty if the parcel will not ship."""
-        return _hash(self.contents, self.result.effect, self.question) if self.result.applied else ""
+        return _hash(self.contents, self.result.effect, self.question, self.payment) if self.result.applied else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -176,6 +178,7 @@ class BatchShipper:
         events = tuple(type(event).__name__ for _, event in change.events)
         result = CommandResult(status=Status.APPLIED, effect=command.effect(change), events=events)
         plan = PlannedShipment(shipment, result=result, contents=_contents(view, number), question=question)
+        plan = replace(plan, payment=payment_on_delivery(view, number))
         if question and shipment.previewed == "":
             raise CommandRefused("it has changed, and nobody confirmed its contents; select it again")
         if shipment.previewed not in {None, plan.digest}:

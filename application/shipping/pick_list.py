@@ -19,6 +19,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery, payment_on_delivery
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Address, Units, by_line, subtract_units
@@ -49,6 +50,7 @@ class PickListEntry(NamedTuple):
     texts: Sequence[tuple[int, str, str]] = ()
     gift_message: str = ""
     change: str = ""
+    payment: PaymentOnDelivery | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,6 +179,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         ],
         gift_message=person.gift_message if person else "",
         change=change_to_check(view, number),
+        payment=payment_on_delivery(view, number),
     )
 
 

@@ -24,6 +24,7 @@ from orderwright.application.shipping.pick_list import (
     pick_list_entry,
 )
 from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.order.events import Service
 from orderwright.domain.process.core.order_view import OrderView
 
 PAGE_SIZE = 100
@@ -99,12 +100,15 @@ class PickListPages:
         self,
         wanted: PickListFilter,
         *,
-        sort: str = "placed",
+        sort: str = "",
         descending: bool = False,
         number: int = 1,
         reveal: bool = False,
     ) -> PickListPage:
-        """Return a page, or the last one if `number` is too high. Parcels with equal sort values are oldest first."""
+        """Return a page, or the last one if `number` is too high.
+
+        Without `sort`, and among equal sort values, express parcels come first, and then the oldest.
+        """
         with self._lock:
             listed = self._refresh()
             views: dict[str, OrderView] = {}
@@ -112,6 +116,8 @@ class PickListPages:
                 known = (self._keys[order_id].get(parcel) for order_id, parcel in listed)
                 matches = [keys for keys in known if keys and keys.matches(wanted)]
                 if sort != "placed":
+                    matches.sort(key=lambda keys: keys.service != Service.EXPRESS)
+                if sort not in {"", "placed"}:
                     matches.sort(key=attrgetter(sort), reverse=descending)
                 elif descending:
                     matches.reverse()

@@ -73,6 +73,9 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
         uncaptured=order.uncaptured if is_capture_due else 0,
         pending_refunds=max(0, order.pending_refunds - overpaid),
     )
+    is_authorized = order.collected and order.received == 0
+    if is_authorized and draft.view.placed.cash_on_delivery and can_still_ship(draft.view):
+        draft.conflict("the shop has authorized a payment for cash on delivery", once=True, is_payment_in_doubt=True)
     replacements = draft.context.linked.values()
     has_goods_to_stop = any(can_still_ship(view) for view in (draft.view, *replacements))
     known = {conflict.description for conflict in draft.view.process.shop.conflicts}

@@ -148,6 +148,7 @@ class OrderInput(TypedDict, total=False):
     shipping_discount: int | None
     fees: Sequence[FeeInput | _PartVariable] | None
     settled: Sequence[SettledInput | _PartVariable] | None
+    cash_on_delivery: int | None
     service: str | None
     pickup_at: str | None
     not_before: str | date | None

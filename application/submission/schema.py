@@ -239,6 +239,9 @@ class OrderSubmission(Part):
     settled: tuple[Settled, ...] = Field(
         default=(), max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."
     )
+    cash_on_delivery: Amount = Field(
+        default=0, description="The part of `settled` that the customer pays on delivery or at the store pickup."
+    )
     service: Service = Field(
         default=Service.STANDARD, description="Shipping service level, or `pick-up` for store pickup."
     )

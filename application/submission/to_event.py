@@ -115,6 +115,7 @@ def to_placed(
         shipping_discount=order.shipping_discount,
         included_shipping_tax=0 if order.tax else order.shipping_tax,
         tax_in_total=order.tax_in_total,
+        cash_on_delivery=order.cash_on_delivery,
         fees=tuple(
             [Fee(name=fee.name, amount=fee.amount + share) for fee, share in zip(order.fees, shares.fees, strict=True)]
         ),

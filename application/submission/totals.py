@@ -36,6 +36,8 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
     settled = sum([part.amount for part in order.settled]) if order.settled else 0
     if settled > order.total:
         yield FieldError(field="settled", reason="is more than the total")
+    if order.cash_on_delivery > settled:
+        yield FieldError(field="cash_on_delivery", reason="is more than `settled`; list the amount there too")
     if order.payment is None and settled < order.total:
         yield FieldError(
             field="payment",

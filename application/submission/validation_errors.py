@@ -24,6 +24,7 @@ CARD_DATA = "card data is not accepted: remove it and send only the payment gate
 _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securitycode", "security_code")
 _MONEY_FIELDS = frozenset(
     {"amount", "shipping", "total", "tax", "added_tax", "shipping_tax", "tax_in_total", "discount", "shipping_discount"}
+    | {"cash_on_delivery"}
 )
 _SYNONYMS = {  # field names used by other systems, for suggestions
     "order_id": ("id", "order", "number", "order_number", "order_no", "reference"),

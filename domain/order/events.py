@@ -116,6 +116,9 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     `shipping_discount` is the part of `discount` that is on shipping. `included_shipping_tax` was included in the
     submitted shipping fee, so it is no part of `tax`. `tax_in_total` is all tax of the order, if the shop stated it.
 
+    `cash_on_delivery` is the part of `settled` that the customer pays on receiving the goods. In a free replacement, it
+    is copied from the original order if the replaced parcel was not delivered, and so may not have been paid for.
+
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
     for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
     `shop_order_number` identify an imported order in the shop that it came from.
@@ -124,7 +127,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     its number. Its components are in `lines`, numbered after the last submitted line.
     """
 
-    SCHEMA = 7
+    SCHEMA = 8
 
     order_id: str
     customer: str
@@ -157,6 +160,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     shipping_discount: int = 0
     included_shipping_tax: int = 0
     tax_in_total: int | None = None
+    cash_on_delivery: int = 0
 
     def ordered_lines(self) -> tuple[OrderLine, ...]:
         """Return the lines as the customer ordered them: with bundles instead of their components."""

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.shipping.batch_shipping import PlannedShipment
     from orderwright.application.shipping.pick_list import PickListEntry
+    from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery
     from orderwright.domain.values import Address
 
 app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
@@ -50,7 +51,7 @@ def list_parcels(
 
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     due = f"{entry.due.astimezone(UTC):%Y-%m-%dT%H:%M}Z" if entry.due else ""
-    row = {**entry._asdict(), "due": due}
+    row = {**entry._asdict(), "due": due, "payment": _payment(entry.payment)}
     if for_table:
         goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
         service = entry.service + (", paper customs form" if entry.paper_forms else "")
@@ -65,9 +66,17 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     return {**row, "goods": items, "to": to, "bundles": bundles, "texts": texts}
 
 
+def _payment(payment: "PaymentOnDelivery | None") -> dict[str, Any] | None:
+    if payment is None:
+        return None
+    amount = {"amount": payment.amount.amount, "currency": payment.amount.currency} if payment.amount else None
+    return {"kind": payment.kind, "amount": amount, "reason": payment.reason}
+
+
 def _special(entry: "PickListEntry") -> str:
     """Describe what the packer must not overlook."""
     parts = [f"CHANGED: if it is packed, {entry.change}"] if entry.change else []
+    parts += [entry.payment.instruction] if entry.payment else []
     parts += ["EXPRESS"] if entry.service == "express" else []
     parts += [f"BUNDLE {quantity} x {sku}" for _, sku, _, quantity, _ in entry.bundles]
     parts += [f'PERSONALIZED {sku}: "{text}"' for _, sku, text in entry.texts]

@@ -57,6 +57,8 @@ def _outside_advice(view: OrderView) -> str:
     shop = view.process.shop
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
+    if view.placed.cash_on_delivery and not shop.last_read:
+        return "The order is cash on delivery, so repay only what the customer has paid. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
     if any(conflict.description == ORDER_MISSING for conflict in shop.conflicts):

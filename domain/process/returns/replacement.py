@@ -57,6 +57,8 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
     # If loose components accompany a complete bundle, all become ordinary lines. They must still ship together.
     splits_bundle = any(b.whole_in(quantities) and not _has_only_whole(b, settled.units) for b in original.bundles)
     free = Money(amount=0, currency=original.total.currency)
+    claim = view.returns.by_number[settled.number].claim
+    was_delivered = claim is None or claim.problem == "damaged"
     placed = replace(
         original,
         order_id=order_id,
@@ -75,6 +77,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         tax_in_total=None,
         fees=(),
         settled=(),
+        cash_on_delivery=0 if was_delivered else original.cash_on_delivery,
         payment_token="",
         content_hash="0" * 64,  # matches no submission
         placed_at=settled.at,

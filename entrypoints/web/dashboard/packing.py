@@ -20,6 +20,7 @@ from orderwright.application.shipping.pick_list import order_texts
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.values import by_line
@@ -242,6 +243,7 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"state": parcel, "stopped": stopped, "packed": packed, "revision": revision}
         data |= {"has_changed": revision != box.revision and bool(box.scanned or box.was_packed)}
         data |= {"can_unpack": packing.can_unpack(view, number), "refused": box.refused[-MAX_REFUSED:]}
+        data |= {"payment": payment_on_delivery(view, number)}
         question = packing.question_for_packer(view, number)
         if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
             data |= {"question": question, "product_names": product_names(context, question.texts())}

@@ -112,7 +112,7 @@ def requested_page(context: RequestContext, *, reveal: bool = False) -> PickList
         packed=flags.get(params.get("packed", "")),
         due_before=context.runtime.queries.now() if "late" in params else None,
     )
-    sort, number = params.get("sort", "placed"), int(params.get("page", "1"))
+    sort, number = params.get("sort", ""), int(params.get("page", "1"))
     return context.runtime.queries.pick_list_pages.page(
         wanted, sort=sort.removeprefix("-"), descending=sort.startswith("-"), number=number, reveal=reveal
     )

@@ -1,10 +1,12 @@
 """Dashboard pages for warehouse staff: the parcel page, parcel reports, shipping labels and packing slips."""
 
 import re
+from dataclasses import replace
 from functools import partial
 
 from werkzeug import Response
 
+from orderwright.application.commands.command import as_units
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping import commands
@@ -19,6 +21,7 @@ from orderwright.application.shipping.packing import (
 from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import pick_list
@@ -162,7 +165,12 @@ def _confirm(
     subject = f"Parcel {command.parcel} of order {command.order_id}"
     done = Redirect(f"{subject} {outcome}.", "warehouse", pick_list.list_parameters(context))
     is_final = not isinstance(command, commands.MarkReadyForPickup)
-    return confirm_command(context, command, done, subject=subject, action=action, warning=warning, is_final=is_final)
+    page = confirm_command(context, command, done, subject=subject, action=action, warning=warning, is_final=is_final)
+    if not isinstance(page, Page) or isinstance(command, commands.ReportShortPick):
+        return page
+    view = context.order_view(command.order_id)
+    units = as_units(view, command.lines) if isinstance(command, commands.ShipParcel) else ()
+    return replace(page, data={**page.data, "payment": payment_on_delivery(view, command.parcel or 0, units)})
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:

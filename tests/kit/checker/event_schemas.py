@@ -576,6 +576,7 @@ SHAPES_7: dict[str, dict[str, Any]] = {
         "tax_in_total?": "amount",
     }
 }
+SHAPES_8: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_7["OrderPlaced"], "cash_on_delivery?": "count"}}
 SHAPES_2["ShopRefundRecorded"] = {**SHAPES["ShopRefundRecorded"], "total_tax?": "amount"}
 SHAPES_2["StockBackordered"] = {
     **SHAPES["StockBackordered"],
@@ -589,7 +590,7 @@ SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amoun
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6, 7: SHAPES_7}
+SHAPES_BY_VERSION = dict(enumerate((SHAPES, SHAPES_2, SHAPES_3, SHAPES_4, SHAPES_5, SHAPES_6, SHAPES_7, SHAPES_8), 1))
 META = {
     "command_id": "nonblank",
     "causation_id": "text",

@@ -72,6 +72,14 @@ def test_a_cancellation_holds_the_order_and_is_listed_once(operator, submit):
     assert [item.kind for item in operator.items()] == ["money_owed"]
 
 
+def test_a_cash_on_delivery_order_is_held_if_a_later_export_shows_it_as_paid(operator, submit):
+    unpaid = shopify_rows({"Financial Status": "pending", "Payment Method": "Cash on Delivery (COD)"})
+    assert submit(unpaid, "--include-unpaid") == {"accepted": 1}
+    assert submit(unpaid, "--include-unpaid") == {"already_known": 1}
+    assert submit(shopify_rows()) == {"already_known": 1, "flagged": 1}
+    assert shipments(operator) == []
+
+
 def test_each_change_is_flagged_once(operator, submit):
     submit(shopify_rows())
     assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1, "flagged": 1}

@@ -86,6 +86,7 @@ def order_node(order, parts):
         "totalOutstandingSet": _money(order.outstanding),
         "totalCapturableSet": _money(order.authorized),
         "totalReceivedSet": _money(order.received),
+        "paymentGatewayNames": [order.gateway],
         "transactions": [
             {"kind": "SALE", "status": "SUCCESS" if order.received else "PENDING", "amountSet": _money(order.received)},
             *({"kind": "REFUND", "status": r.status, "amountSet": _money(r.amount)} for r in order.refunds if r.amount),

@@ -100,6 +100,7 @@ class Order:
     shipping: int = SHIPPING
     shipping_title: str = "Standard"
     note: str = ""
+    gateway: str = "shopify_payments"
     received: int = 0
     authorized: int = 0
     forgiven: int = 0
@@ -188,7 +189,7 @@ class Store(FakeShop):
         with self.lock:
             self.variants[sku] = Variant(next(self._ids), sku, price, stock, virtual)
 
-    def checkout(self, units, *, paid=True, street="Torstraße 1"):
+    def checkout(self, units, *, paid=True, street="Torstraße 1", method=""):
         with self.lock:
             for sku, quantity in units.items():
                 self._require_stock(sku, quantity)
@@ -198,7 +199,9 @@ class Store(FakeShop):
             self.orders[str(order.id)] = order
             for sku, quantity in units.items():
                 self._add_units(order, sku, quantity)
-            order.received = order.total if paid else 0
+            order.received = order.total if paid and method != "cod" else 0
+            if not order.received:
+                order.gateway = "Cash on Delivery (COD)" if method == "cod" else "Bank Deposit"
             self.touch(order, "orders/create")
             return str(order.id)
 

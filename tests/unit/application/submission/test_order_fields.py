@@ -70,6 +70,7 @@ HASHED_UNLESS_IMPORTED = {
     "fees.amount": 1,
     "settled.by": "other",
     "settled.amount": 1,
+    "cash_on_delivery": 1,
     "pickup_at": "NORTH",
     "not_before": "2030-01-01",
     "gift_message": "other",

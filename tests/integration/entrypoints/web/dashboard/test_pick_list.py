@@ -76,16 +76,17 @@ def confirm(browser, response):
 def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, admin, monkeypatch):
     monkeypatch.setattr("orderwright.application.shipping.pick_list_pages.PAGE_SIZE", 2)
     expected = {
-        "": ["o10", "o9"],
-        "page=2": ["o2", "o1"],
-        "page=7": ["o2", "o1"],
+        "": ["o2", "o10"],  # the express parcel is the third oldest
+        "page=2": ["o9", "o1"],
+        "page=7": ["o9", "o1"],
+        "sort=placed": ["o10", "o9"],
         "sort=order": ["o1", "o2"],
         "sort=-order": ["o10", "o9"],
-        "sort=units": ["o9", "o10"],
+        "sort=units": ["o9", "o2"],
         "sort=service": ["o2", "o10"],
         "service=express": ["o2"],
         "personalized=yes": ["o1"],
-        "sku=POT&personalized=no": ["o10", "o2"],
+        "sku=POT&personalized=no": ["o2", "o10"],
         "packed=yes": [],
         "warehouse=south": [],
     }

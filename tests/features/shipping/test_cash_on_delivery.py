@@ -1,0 +1,147 @@
+"""Test what each parcel of a cash on delivery order collects."""
+
+import json
+from contextlib import closing
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from orderwright import commands as c
+from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.submission import parse_order
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from tests.kit.orders import order_document
+from tests.kit.shop.bundles import SHIPPING
+from tests.kit.shop.shop import Shop
+
+CUPS = {"sku": "cup", "quantity": 3, "amount": 1000}
+POT = {"sku": "pot", "quantity": 1, "amount": 3000}
+GUIDE = {"sku": "guide", "quantity": 1, "amount": 500, "digital": True}
+TOTAL = 4000 + SHIPPING
+
+
+@pytest.fixture
+def shop():
+    with closing(Shop()) as shop:
+        yield shop
+
+
+def order(shop, *lines, gift_card=0):
+    """Submit cups and a pot, and return the amount that is due on delivery."""
+    lines = (CUPS, POT, *lines)
+    due = sum(line["amount"] for line in lines) + SHIPPING - gift_card
+    settled = [{"by": "Gift card", "amount": gift_card}, {"by": "Cash on delivery", "amount": due}]
+    shop.order(*lines, payment=None, settled=settled, cash_on_delivery=due)
+    return due
+
+
+def split_order(shop, **options):
+    shop.fill("north", cup=3)
+    shop.fill("south", pot=1)
+    order(shop, **options)
+
+
+def to_collect(shop, order_id="o1"):
+    """Return the amount, or else the kind, for each parcel that waits in the warehouse."""
+    view = shop.view(order_id)
+    payments = {n: payment_on_delivery(view, n) for n, parcel in view.fulfillments.items() if parcel.picking}
+    return {n: (p.amount.amount if p.amount else p.kind) if p else 0 for n, p in payments.items()}
+
+
+def test_the_amount_includes_shipping_and_downloads_but_no_gift_card(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop, GUIDE, gift_card=700)
+    assert list(to_collect(shop).values()) == [TOTAL + 500 - 700]
+
+
+def test_a_paid_order_collects_nothing(shop):
+    shop.fill(cup=3, pot=1)
+    shop.order(CUPS, POT)
+    assert to_collect(shop) == {1: 0}
+
+
+def test_the_amount_must_be_among_the_settled_parts():
+    with pytest.raises(CommandRefused, match="cash_on_delivery"):
+        parse_order(json.dumps(order_document(cash_on_delivery=1)).encode())
+
+
+@pytest.mark.parametrize(("first", "rest"), [(1, {2: 3000}), (2, {1: 1000 + SHIPPING})])
+def test_a_parcel_keeps_its_amount_when_the_other_one_ships(shop, first, rest):
+    split_order(shop)
+    assert to_collect(shop) == {1: 1000 + SHIPPING, 2: 3000}
+    shop.do(c.ShipParcel("o1", parcel=first))
+    assert to_collect(shop) == rest
+
+
+def test_the_shipping_fee_moves_to_the_parcel_that_replaces_the_first_one(shop):
+    split_order(shop)
+    shop.do(c.ShipParcel("o1", parcel=2))
+    shop.do(c.ReportShortPick("o1", parcel=1, lines={1: 3}))
+    shop.fill("south", cup=3)
+    assert to_collect(shop) == {3: 1000 + SHIPPING}
+
+
+def test_cancelled_units_are_not_collected_and_staff_are_not_told_to_repay_them(shop):
+    split_order(shop)
+    shop.do(c.CancelOrder("o1", lines={1: 3}))
+    assert to_collect(shop) == {2: 3000 + SHIPPING}
+    [owed] = [item for item in order_items(shop.view("o1")) if item.kind == "money_owed"]
+    assert "repay only what the customer has paid" in owed.action
+
+
+@pytest.mark.parametrize("payment", [{"paid_by": "Bank transfer"}, {"payment": "tok_ok"}])
+def test_goods_that_an_edit_added_and_paid_for_are_not_collected(shop, payment):
+    shop.fill(cup=9, pot=1)
+    order(shop)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)], **payment))
+    assert shop.view("o1").placed.total.amount == TOTAL + 400
+    assert sum(to_collect(shop).values()) == TOTAL
+    shop.do(c.EditOrder("o1", remove={2: 1}))
+    assert sum(to_collect(shop).values()) == TOTAL - 3000 + (400 if "payment" in payment else 0)  # which is refunded
+
+
+def test_a_paid_edit_after_the_first_shipment_leaves_the_amount_to_a_person(shop):
+    split_order(shop)
+    shop.fill("north", cup=1)
+    shop.do(c.ShipParcel("o1", parcel=2))
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)], paid_by="Bank transfer"))
+    assert set(to_collect(shop).values()) == {"check"}
+
+
+def test_a_change_in_the_shop_leaves_the_amount_to_a_person(shop):
+    split_order(shop)
+    shop.do(FlagShopChange("o1", change="edited", revision="paid"))
+    shop.release()
+    assert to_collect(shop) == {1: "check", 2: "check"}
+
+
+@pytest.mark.parametrize(("problem", "expected"), [("damaged", 0), ("lost", "check"), ("returned", "check")])
+def test_a_replacement_is_free_only_if_the_first_parcel_was_delivered(shop, problem, expected):
+    shop.fill(cup=6, pot=2)
+    order(shop)
+    shop.ship(outcome="delivered" if problem == "damaged" else problem)
+    shop.do(c.ResolveParcel("o1", problem=problem, resolution="replace", replacement_id="again"))
+    assert to_collect(shop, "again") == {1: expected}
+
+
+@given(gift_card=st.integers(0, TOTAL - 1), deliveries=st.permutations(["cup", "cup", "cup", "pot"]), data=st.data())
+def test_the_parcels_collect_the_amount_once_in_any_sequence(gift_card, deliveries, data):
+    with closing(Shop()) as shop:
+        due = order(shop, gift_card=gift_card)
+        collected = []
+
+        def ship(number):
+            collected.append(to_collect(shop)[number])
+            shop.do(c.ShipParcel("o1", parcel=number))
+
+        for sku in deliveries:
+            shop.fill(data.draw(st.sampled_from(["north", "south"])), **{sku: 1})
+            if number := data.draw(st.sampled_from([0, *to_collect(shop)])):
+                ship(number)
+        for number in reversed(to_collect(shop)):
+            ship(number)
+        assert not shop.view("o1").has_unshipped_goods()
+        assert sum(collected) == due

@@ -1,0 +1,56 @@
+"""Test that the amount to collect follows the connected shop."""
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from tests.kit.shop.connected import STAFF
+
+
+@pytest.fixture
+def shop(connect_in_memory):
+    return connect_in_memory(settings=STAFF, include_unpaid=True)
+
+
+def instruction(shop, order):
+    payment = payment_on_delivery(shop.view(order), 1)
+    return payment and payment.instruction
+
+
+def test_units_that_either_side_removes_are_not_collected(shop):
+    removed_there, cancelled_here = (shop.order({"CUP": 2}, method="cod") for _ in range(2))
+    assert instruction(shop, removed_there) == "Collect EUR 24.80"
+    shop.fake.set_quantity(removed_there, "CUP", 1)
+    shop.execute(c.CancelOrder, cancelled_here, lines={1: 1})
+    shop.settle()
+    assert instruction(shop, removed_there) == instruction(shop, cancelled_here) == "Collect EUR 14.85"
+
+
+def test_nothing_is_collected_once_the_customer_has_paid_another_way(shop, platform):
+    order = shop.order({"CUP": 2}, method="cod")
+    if platform == "woocommerce":
+        shop.fake.orders[int(order)]["payment_method"] = "stripe"
+        shop.fake.change_note(order, "")
+    else:
+        shop.fake.pay(order)
+    shop.settle()
+    assert instruction(shop, order) is None
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_pending_transfer_is_not_collected(shop):
+    order = shop.order({"CUP": 2}, paid=False)
+    assert instruction(shop, order) == "Imported unpaid, but not as cash on delivery"
+    shop.fake.pay(order)
+    shop.settle()
+    assert instruction(shop, order) is None
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+@pytest.mark.parametrize(("field", "amount"), [("received", 1000), ("authorized", 2480), ("shipping", 0)])
+def test_a_partial_payment_or_another_total_leaves_the_amount_to_a_person(shop, field, amount):
+    order = shop.order({"CUP": 2}, method="cod")
+    setattr(shop.fake.orders[order], field, amount)
+    shop.fake.touch(shop.fake.orders[order], "orders/updated")
+    shop.settle()
+    assert instruction(shop, order).startswith("Check what to collect")

@@ -1,0 +1,68 @@
+"""Test that every page and slip of a parcel says what to collect."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from orderwright.application.shipping.commands import MarkReadyForPickup
+from orderwright.domain.order.events import Service, SettledElsewhere
+from orderwright.domain.process import Policy
+from orderwright.entrypoints.cli.registry import app
+from tests.kit.orders import an_order
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.pipeline import drive, order_placed_request
+
+REVIEW = {"id": "0" * 32, "confirmed": ""}
+COLLECT = "Collect €44.99."
+
+
+@pytest.fixture
+def dashboard(shop, database, make_dashboard):
+    """Three parcels of EUR 44.99: `sent` and `pickup` are cash on delivery, and `transfer` awaits its payment."""
+    shop.policy = Policy(sender="person")
+    shop.receive("cup")
+    shop.receive("pot")
+    unpaid = {"payment_token": "", "settled": (SettledElsewhere(by="Shop (unpaid at import)", amount=4499),)}
+    orders = [
+        replace(an_order(order_id="sent"), **unpaid, cash_on_delivery=4499),
+        replace(an_order(order_id="pickup"), **unpaid, cash_on_delivery=4499, service=Service.PICK_UP),
+        replace(an_order(order_id="transfer"), **unpaid),
+    ]
+    for order in orders:
+        shop.store.append([order_placed_request(order, shop.store, shop.policy)])
+    shop.worker()
+
+    def are_listed():
+        return all(any(p.picking for p in shop.view(order.order_id).fulfillments.values()) for order in orders)
+
+    drive(shop, are_listed, wake_ready_jobs=True)
+    shop.handler.execute(MarkReadyForPickup("pickup"), actor="test")
+    catch_up(database)
+    return make_dashboard(warehouse_service="manual")
+
+
+def test_every_page_of_a_parcel_says_what_to_collect(admin, database):
+    assert admin.get("/warehouse").text.count(COLLECT) == 2
+    for path in ("/warehouse/parcel/1/sent", "/pack/1/sent", "/shipped/1/sent", "/ready/1/pickup"):
+        assert COLLECT in admin.get(path).text, path
+    assert COLLECT in admin.get("/collected/1/pickup").text
+    assert COLLECT in admin.post("/collected/1/pickup", REVIEW).text
+    assert COLLECT in admin.post("/shipped/1/sent", REVIEW).text
+    assert "Collect €14.99." in admin.post("/shipped/1/sent", REVIEW | {"line-1": "3"}).text
+    assert COLLECT in admin.post("/ship-parcels/preview", {"parcel": "sent/1"}).text
+    assert "Collect EUR 44.99." in admin.get("/slip/1/sent").text
+
+    assert "Imported unpaid, but not as cash on delivery" in admin.get("/pack/1/transfer").text
+    slip = admin.get("/slip/1/transfer").text
+    assert ("Collect" in slip, "unpaid" in slip) == (False, False)
+
+    def run(*options):
+        return CliRunner().invoke(app, ["parcels", "list", *options], env={"DATABASE_URL": database}).stdout
+
+    assert run().count("Collect EUR 44.99") == 1
+    assert [row["payment"] for row in json.loads(run("--json"))] == [
+        {"kind": "collect", "amount": {"amount": 4499, "currency": "EUR"}, "reason": ""},
+        {"kind": "unpaid", "amount": None, "reason": ""},
+    ]
