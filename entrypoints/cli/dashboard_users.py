@@ -19,7 +19,8 @@ app = group("users", "Manage dashboard users and their roles.")
 Name = Annotated[str, typer.Argument(metavar="NAME", help="the user's sign-in name")]
 ROLE_HELP = (
     "dashboard role: `look` can view everything except personal data; `warehouse` can also pack, print and ship "
-    "parcels, and count, receive and transfer stock; `operate` can also view personal data and change orders; "
+    "parcels, receive returns, and count, receive and transfer stock; "
+    "`operate` can also view personal data and change orders; "
     "`administer` can also run bulk actions, change settings and view the audit log"
 )
 RoleOption = Annotated[Role, typer.Option("--role", help=ROLE_HELP)]

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from werkzeug import Request, Response
+from werkzeug.exceptions import Forbidden
 
 from orderwright.application.commands.validation import one_of
 from orderwright.application.returns import commands, lost_and_damaged_parcels
@@ -164,7 +165,10 @@ def return_label(context: RequestContext, number: int, order_id: str) -> Respons
 
 
 def receive(context: RequestContext, number: int, order_id: str) -> ViewResult:
-    """Restock or write off the units that arrived, and optionally settle the return."""
+    """Restock or write off the units that arrived. With the operate role, optionally settle the return too."""
+    settles = context.request.form.get("resolution", SETTLE_LATER) != SETTLE_LATER
+    if settles and not context.has_role(Role.OPERATE):
+        raise Forbidden(f"Settling a return requires the operate role. You have the {context.user.role} role.")
     arrived, damaged = _required_lines(context.request), lines(context.request, "damaged")
     command = commands.ReceiveReturn(
         order_id,
@@ -279,7 +283,7 @@ ROUTES = (
     *action_routes("/approve-return/<int:number>/<key:order_id>", "approve_return", approve, action_form),
     *action_routes("/reject-return/<int:number>/<key:order_id>", "reject_return", reject, action_form),
     *action_routes("/cancel-return/<int:number>/<key:order_id>", "cancel_return", cancel, action_form),
-    *action_routes("/receive-return/<int:number>/<key:order_id>", "receive_return", receive, action_form),
+    *action_routes("/receive-return/<int:number>/<key:order_id>", "receive_return", receive, action_form, Role.WAREHOUSE),
     *action_routes("/settle-return/<int:number>/<key:order_id>", "settle_return", settle, action_form),
     *action_routes("/buy-return-label/<int:number>/<key:order_id>", "buy_return_label", buy_label, action_form),
     *action_routes("/resolve-parcel/<int:number>/<key:order_id>", "resolve_parcel", resolve_parcel, action_form),

@@ -8,8 +8,8 @@ class Role(StrEnum):
     """An access level. Each role includes the previous one.
 
     `look` views everything except personal data. `warehouse` also packs and ships parcels, prints their labels and
-    slips, and counts, receives and transfers stock. `operate` also views all personal data and changes orders.
-    `administer` also runs bulk operations, changes settings and views the audit log.
+    slips, receives returns without settling them, and counts, receives and transfers stock. `operate` also views all
+    personal data and changes orders. `administer` also runs bulk operations, changes settings and views the audit log.
     """
 
     LOOK = "look"

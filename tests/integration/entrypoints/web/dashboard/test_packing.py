@@ -184,7 +184,7 @@ def test_the_routes_that_warehouse_staff_can_use():
         *("today", "search_help", "products"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
-    actions += ("expect", "change_incoming", "cancel_incoming")
+    actions += ("expect", "change_incoming", "cancel_incoming", "receive_return")
     assert names[Role.WAREHOUSE] == {
         *("pack", "pack_scan", "pack_parcel", "pack_label", "preview_shipping", "ship_parcels"),
         *("slips", "slip", "labels", "label", "forms"),

@@ -10,9 +10,11 @@ from orderwright.domain.order.events import Fee
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
+from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users
 
 TIMES = "\N{MULTIPLICATION SIGN}"
 
@@ -44,6 +46,28 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
     assert "cup 2 returned" in " ".join(admin.page("/order/o1").text.split())
     assert "No returns with this status" in admin.page("/returns?status=approved").text
+
+
+def test_the_warehouse_role_receives_a_return_but_cannot_settle_it(shop, database, make_dashboard):
+    shop.handler.execute(commands.CreateReturn("o1", lines={1: 2}), actor="shop")
+    catch_up(database)
+    add_users(database, Role.WAREHOUSE)
+    staff = Browser(make_dashboard(show_personal_data=True))
+    staff.sign_in(Role.WAREHOUSE, PASSWORD)
+    form = text(staff.get("/receive-return/1/o1"))
+    assert [word for word in ("Refund", "Exchange", "No compensation", "Oslo") if word in form] == []
+    for resolution in ("refund", "replace", "none"):
+        assert staff.review("/returns", "/receive-return/", resolution=resolution).status_code == 403
+
+    order_page = staff.follow(staff.submit("/returns", "/receive-return/", **{"damaged-1": "1"}))
+    assert "Return 1 is received." in order_page
+    assert "Oslo" not in order_page
+    view = shop.view("o1")
+    assert (view.returns.by_number[1].status, shop.stock().on_hand) == ("received", 1)
+    assert not view.payment.refunds
+    assert staff.get("/settle-return/1/o1").status_code == 403
+    catch_up(database)
+    assert "/order/o1" in staff.page("/attention").links
 
 
 @pytest.mark.parametrize(("settings", "promise"), [({}, "gets an email"), ({"mail_service": "none"}, "gets no email")])
