@@ -30,6 +30,7 @@ class CountedSku:
     difference: int = 0
     notice: str = ""
     has_warning: bool = False
+    unscanned: int = 0  # see `Assessment`
     is_repeat: bool = False  # the count is already recorded
     is_recorded: bool = False  # this run has recorded it
     affects_parcels: bool = False  # its write-off may change orders, so it needs its own transaction
@@ -124,6 +125,7 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, boo
         assessment = history.assess(count)
         sku.recorded = assessment.comparison.recorded
         sku.difference = assessment.comparison.difference
+        sku.unscanned = assessment.unscanned
         plan = assessment.confirmed_plan()
     except CommandRefused as refusal:
         return replace(sku, refusal=refusal.with_traceback(None))

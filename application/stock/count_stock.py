@@ -12,6 +12,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.stock.counts import Comparison, compare
 from orderwright.domain.stock.transfers import count_notice
@@ -36,7 +37,8 @@ class CountStock(StockQuantityCommand):
         quantity: The number of units counted.
         at: When they were counted, with a time zone and at most 31 days ago. The default is now.
         packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
-            recorded as packed. If false, the units of those parcels are added to the count.
+            recorded as packed. If false, the units of those parcels are added to the count. Units that staff picked
+            without recording it are not added, and the result's notice names them.
         confirm: Apply the count even if the change is unusually large, or if a later adjustment may already cover it.
     """
 
@@ -77,6 +79,7 @@ class Assessment(NamedTuple):
     comparison: Comparison
     plan: StockPlan
     has_warning: bool = False
+    unscanned: int = 0  # the units on the pick list that a count without picked units could not add
 
     def confirmed_plan(self) -> StockPlan:
         doubt = self.comparison.doubt()
@@ -132,6 +135,12 @@ class CountHistory:
         )
         adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
         warnings = _warnings(comparison, stock, is_new=not context.stock.version(stream))
+        unscanned = self._unscanned_units(count, at) if count.packed_included is False else 0
+        if unscanned:
+            warnings.append(
+                f"the count does not include {format_count(unscanned, 'unit')} on the pick list that nobody scanned "
+                "as packed, so add those that staff had picked and count again"
+            )
         changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
         if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
@@ -145,7 +154,7 @@ class CountHistory:
                 name for name in stock.allocations if count.packed_included or self._parcel_at(name, context.now).packed
             },
         )
-        return Assessment(count, comparison, plan, bool(warnings))
+        return Assessment(count, comparison, plan, bool(warnings), unscanned)
 
     def _counted_at(self, count: CountStock) -> datetime:
         now = self._context.now
@@ -180,6 +189,16 @@ class CountHistory:
                 Text(product(count.sku, units), " were in packed parcels; say whether the count includes them"),
                 field="packed_included",
             )
+        return units
+
+    def _unscanned_units(self, count: CountStock, at: datetime) -> int:
+        """Return the units that were on the pick list at `at`, and that staff may have picked without recording it."""
+        sku = encode_id(count.sku)
+        units = 0
+        for name in self._parcel_ids(count):
+            parcel = self._parcel_at(name, at)
+            if parcel.picking and parcel.may_be_packed():
+                units += max(0, by_sku(parcel.units).get(sku, 0) - by_sku(parcel.packed).get(sku, 0))
         return units
 
 

@@ -56,6 +56,12 @@ def count(  # noqa: PLR0913 - one parameter per option
         Literal["included", "excluded"] | None,
         typer.Option(help="whether the count includes the units in packed parcels; required if any were recorded"),
     ] = None,
+    picked: Annotated[
+        int | None,
+        typer.Option(
+            min=0, metavar="UNITS", help="the picked or packed units that a count of one SKU left out, scanned or not"
+        ),
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="also apply the changes that need confirmation")] = False,
 ) -> int:
     """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
@@ -70,6 +76,8 @@ def count(  # noqa: PLR0913 - one parameter per option
         checked_id(cli.key, "--key")
     with usage_errors():
         counted_at = None if at is None else parse_time_of_day(at, cli.settings.zone, field="--at")
+    if picked is not None and (file or packed == "included"):
+        raise Usage("--picked cannot be combined with --file or --packed included; add the units to the quantity")
     has_negative_stock = False
     if file is None:
         if location or add_reserved:
@@ -84,9 +92,11 @@ def count(  # noqa: PLR0913 - one parameter per option
             "--file needs --at with the date and time of the count, or an idempotency --key such as count-2026-11-23"
         )
     included = None if packed is None else packed == "included"
+    if picked is not None:
+        included = True
     # A preview of one SKU shows its effect even if the change needs confirmation.
     create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (cli.dry_run and not file))
-    counts = [create(row.warehouse, decode_id(row.sku), row.units) for row in rows]
+    counts = [create(row.warehouse, decode_id(row.sku), row.units + (picked or 0)) for row in rows]
     with cli.runtime() as runtime:
         stock.check_warehouses(cli, runtime, rows, strict=True)
         run = CountRun(runtime.handler(dry_run=cli.dry_run), cli.actor, cli.key)
@@ -144,12 +154,13 @@ def _result(sku: "CountedSku") -> "CommandResult":
 
 
 def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]") -> None:
-    """Print every skipped SKU and every order that loses units. Only a dry run prints every other change."""
+    """Print every SKU that was skipped, takes units from orders or may lack picked units. A dry run prints all changes."""
     others = 0
     for row, sku in zip(rows, skus, strict=True):
         cli.outcome(sku.refusal or _result(sku), row=row.location or None)
         is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_warning))
-        if sku.refusal or sku.losing_orders or (is_notable and (cli.dry_run or (others := others + 1) <= MAX_MESSAGES)):
+        is_urgent = sku.refusal or sku.losing_orders or sku.unscanned
+        if is_urgent or (is_notable and (cli.dry_run or (others := others + 1) <= MAX_MESSAGES)):
             prefix = f"{row.location}: " if row.location else "dry run: " if cli.dry_run else ""
             cli.echo(f"{prefix}{sku.command.sku} at {row.warehouse}: {_describe(sku)}")
     if others > MAX_MESSAGES:

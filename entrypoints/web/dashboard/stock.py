@@ -3,6 +3,7 @@
 import csv
 import io
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -12,13 +13,15 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.commands.stock_command import StockCommand
 from orderwright.application.projections.query_interface import DeliveryRow, StockRow
 from orderwright.application.stock.commands import AdjustStock, ReceiveStock
+from orderwright.application.stock.count_batches import CountRun
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id, validate_id
+from orderwright.domain.text import Text, product
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_number, required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id, required_number, required_reason
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
@@ -115,11 +118,23 @@ def count(context: RequestContext) -> ViewResult:
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
     create = partial(CountStock, at=at, packed_included=included, confirm="confirm" in form)
     time = formatting.time(context.runtime.settings.zone, at)
+    has_picked = bool(form.get("picked", "").strip())
     if stock_lines.has_lines(context):
+        if has_picked:
+            raise CommandRefused("this applies to one SKU; add picked units to their lines instead", field="picked")
         action = f"Record a count of {{units}} at {_lines_warehouse(context)}"
         lines = stock_lines.StockLines(context, create, f"Counted on {time}", action, is_count=True)
         return lines.confirm("Stock counted.")
     command = create(*stock_item(context, minimum=0))
+    details = []
+    if has_picked:
+        if included:
+            raise CommandRefused("clear this number, or answer that you left these units out", field="picked")
+        picked = required_number(context.request, "picked", minimum=0, maximum=MAX_QUANTITY)
+        details.append(f"You counted {command.quantity}, and {picked} more were picked or packed for orders.")
+        command = replace(command, quantity=command.quantity + picked, packed_included=True)
+    elif included is False and "picked" in form:  # the forms of earlier releases lack the field
+        _require_scanned_parcels(context, command)
     return confirm_command(
         context,
         command,
@@ -127,6 +142,7 @@ def count(context: RequestContext) -> ViewResult:
         subject=f"{command.sku} at {command.warehouse}, counted at {time}",
         action=f"Record a count of {command.quantity}",
         warning=_warehouse_warning(context, command),
+        details=details,
         explain=_losing_orders,
     )
 
@@ -186,6 +202,21 @@ def _warehouse_warning(context: RequestContext, command: StockCommand) -> str:
     if command.warehouse in configured_warehouses(context):
         return ""
     return f" {command.warehouse} is not a configured warehouse, so no order ships from it."
+
+
+def _require_scanned_parcels(context: RequestContext, command: CountStock) -> None:
+    """Ask for the number of picked units, unless staff have scanned every parcel that could contain them."""
+    run = CountRun(context.runtime.handler(), context.user.actor, idempotency_key(context.request))
+    run.review([command], lambda *_: None)
+    if unscanned := run.skus[0].unscanned:
+        raise CommandRefused(
+            Text(
+                "the pick list has ",
+                product(command.sku, unscanned),
+                " that nobody scanned as packed; enter all picked or packed units that you left out",
+            ),
+            field="picked",
+        )
 
 
 def _count_time(context: RequestContext) -> datetime:

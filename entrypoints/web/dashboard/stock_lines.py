@@ -202,6 +202,8 @@ class StockLines:
             run.skip_recent_repeats()
         if any(sku.is_repeat for sku in run.skus):
             self.warnings.append("if you have counted the booked SKUs again, enter the time of the new count")
+        if any(sku.unscanned for sku in run.skus):
+            self.warnings.append("picked units that nobody scanned were not added; add them to the lines with a note")
         for sku in run.skus:
             if sku.refusal and sku.refusal.field == "packed_included":
                 raise sku.refusal

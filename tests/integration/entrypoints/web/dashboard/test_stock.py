@@ -84,6 +84,27 @@ def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
     assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
 
 
+def test_a_count_asks_how_many_units_staff_picked_without_scanning(shop, staff, database):
+    shop.policy = Policy(sender="person")
+    shop.receive("pot")
+    shop.place("o1")
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
+    question = count(staff, quantity="47", packed_included="no")
+    assert "the pick list has 3 x cup that nobody scanned as packed; enter all picked" in text(question)
+    assert "clear this number" in text(staff.confirm(question, picked="3", packed_included="yes"))
+    assert "changes from 50 to 48" in text(staff.confirm(question, picked="1"))
+    many = {"sku": "", "quantity": "", "lines": "cup 47"}
+    assert "this applies to one SKU" in text(staff.confirm(question, picked="3", **many))
+    assert "does not include 3 units on the pick list" in text(staff.confirm(question, **many))
+
+    review = staff.confirm(question, quantity="46", picked="3")
+    assert "You counted 46, and 3 more were picked or packed for orders." in text(review)
+    staff.follow(staff.confirm(review))
+    assert (shop.stock().on_hand, shop.stock().available()) == (49, 46)
+    catch_up(database)
+    assert "Nothing needs attention" in staff.page("/attention").text
+
+
 def test_an_unknown_sku_is_dismissed_from_the_home_page(shop, database, admin):
     shop.receive("cup")
     shop.place("o1")
