@@ -14,7 +14,7 @@ from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.shipping.goods_checks import awaits_packer, open_checks
-from orderwright.domain.process.stock.attention import possible_unknown_skus
+from orderwright.domain.process.stock.attention import possible_unknown_skus, transfer_key
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,8 +100,9 @@ class SettleMoneyOwed(OrderCommand):
 
 
 def _other_dismissible_keys(view: OrderView) -> set[str]:
-    """Return what `order_items` omits: unknown SKUs, which depend on the stock, and checks that await the packer."""
+    """Return what `order_items` omits: the items that depend on the stock, and checks that await the packer."""
     keys = {item.key for item in possible_unknown_skus(view).values()}
+    keys |= {transfer_key(backorder.units.sku) for backorder in view.order.backorders}
     for number in view.fulfillments:
         keys |= {check.key for check in open_checks(view, number) if awaits_packer(view, check)}
     return keys

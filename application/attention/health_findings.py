@@ -46,6 +46,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.HOLD: HealthCheck("holds"),
     Kind.FAILED_EMAIL: HealthCheck("failed email"),
     Kind.UNKNOWN_SKU: HealthCheck("unknown SKUs"),
+    Kind.TRANSFER_NEEDED: HealthCheck("needed transfers"),
     Kind.OVERDUE_DELIVERY: HealthCheck("overdue deliveries"),
 }
 

@@ -26,7 +26,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Condition, Kind
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.stock.attention import unknown_sku_item
+from orderwright.domain.process.stock.attention import NeededTransfer, transfer_item, unknown_sku_item
 from orderwright.domain.stored_text import possible_skus, stored_text
 from orderwright.domain.streams import order_stream, warehouse_and_sku
 from orderwright.domain.text import Text, product
@@ -86,8 +86,13 @@ class AttentionQuery:
         stall = self.stall()
         cursor = _parse_cursor(after) if after else None
         rows = self.models.attention(kind, limit=limit + 1, after=cursor, stalled=stall is not None)
+        unpaged = []
         if kind in {None, Kind.OVERDUE_DELIVERY}:
-            rows += [row for row in self.overdue().items(self.models) if not cursor or _sort_key(row) < cursor]
+            unpaged += self.overdue().items(self.models)
+        if kind in {None, Kind.TRANSFER_NEEDED}:
+            unpaged += [_transfer_row(need) for need in self.models.needed_transfers()]
+        if unpaged:
+            rows += [row for row in unpaged if not cursor or _sort_key(row) < cursor]
             rows.sort(key=_sort_key, reverse=True)
         lists_services = not after and kind in {None, Kind.BREAKER}
         breakers = [*self._breaker_items(), *self._outage_items()] if lists_services else []
@@ -99,6 +104,7 @@ class AttentionQuery:
         """Return the number of items of each kind that has any."""
         counts = self.models.attention_counts(stalled=self.stall() is not None)
         counts[Kind.OVERDUE_DELIVERY] = len(self.overdue().items(self.models))
+        counts[Kind.TRANSFER_NEEDED] = len(self.models.needed_transfers())
         counts[Kind.BREAKER] = len(self.breakers.tripped_or_forced()) + len(self.breakers.outages())
         return {kind: counts[kind] for kind in Kind if counts.get(kind)}
 
@@ -253,6 +259,13 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         order_id=decode_id(row.order_id) or None,
         amount=None if row.amount is None else Money(amount=row.amount, currency=row.currency or ""),
         dead_letter_id=row.dead_letter_id,
+    )
+
+
+def _transfer_row(need: NeededTransfer) -> AttentionRow:
+    item = transfer_item(need)
+    return AttentionRow(
+        item.kind, need.order_id, item.key, need.since, item.problem, item.action, item.command, actions=item.actions
     )
 
 

@@ -33,7 +33,7 @@ from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
-from orderwright.domain.process.stock.attention import possible_unknown_skus
+from orderwright.domain.process.stock.attention import NeededTransfer, possible_unknown_skus, transfer_item
 from orderwright.domain.text import Text
 from orderwright.domain.values import OrderLine
 
@@ -70,6 +70,7 @@ class OrderDetail:
     is_erased: Callable[[str], bool]  # takes the owner of an encryption key
     is_historical: bool = False  # this is a past state of the order
     steps: Sequence[OrderStep] = ()
+    needed_transfers: Callable[[], Sequence[NeededTransfer]] = tuple  # those of all orders
 
     @property
     def attention(self) -> list[Item]:
@@ -78,10 +79,12 @@ class OrderDetail:
             return []
         items_by_sku = possible_unknown_skus(self.view, self.suppliers)
         unknown = [item for sku, item in items_by_sku.items() if self.is_unknown_sku(sku)]
+        needs = self.needed_transfers() if self.view.order.backorders else ()
+        transfers = [transfer_item(need) for need in needs if need.order_id == self.view.order_id]
         items = order_items(self.view)
         if items and self.is_erased(self.view.placed.person.owner):
             items = order_items(replace(self.view, is_erased=True))
-        return [*items, *unknown]
+        return [*items, *unknown, *transfers]
 
     @property
     def components(self) -> list[OrderLine]:
@@ -117,6 +120,7 @@ class OrderDetail:
 class OrderDetailQuery:
     store: QueryStore
     is_unknown_sku: Callable[[str], bool]
+    needed_transfers: Callable[[], Sequence[NeededTransfer]]
     suppliers: Mapping[str, str]
     is_erased: Callable[[str], bool]
     diagnosis: JobDiagnosis
@@ -161,6 +165,7 @@ class OrderDetailQuery:
             stall=stall,
             status=status,
             is_unknown_sku=self.is_unknown_sku,
+            needed_transfers=self.needed_transfers,
             suppliers=self.suppliers,
             is_erased=self.is_erased,
             is_historical=as_of is not None,

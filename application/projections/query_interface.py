@@ -7,6 +7,7 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain.process.core.attention_item import Action
+from orderwright.domain.process.stock.attention import NeededTransfer
 from orderwright.domain.process.stock.promise_dates import Supplies
 
 T = TypeVar("T")
@@ -109,10 +110,10 @@ class OverdueRow(NamedTuple):
 class AttentionRow(NamedTuple):
     """A problem that needs an operator's attention.
 
-    Only the items of the `attention` read model and overdue deliveries are complete. The caller describes the others
-    from `subject`: an unknown SKU, a shop, the origin of a rejected message, the dependency of a failed `step`, or the
-    stock stream of a requested count, whose `problem` is the transfer's ID. A rejected message, a delivery and a
-    requested count have no `order_id`.
+    Only the items of the `attention` read model, overdue deliveries and needed transfers are complete. The caller
+    describes the others from `subject`: an unknown SKU, a shop, the origin of a rejected message, the dependency of a
+    failed `step`, or the stock stream of a requested count, whose `problem` is the transfer's ID. A rejected message, a
+    delivery and a requested count have no `order_id`.
     """
 
     kind: str
@@ -255,6 +256,7 @@ class ReadModels(Protocol):
     ) -> list[AttentionRow]: ...
     def attention_counts(self, *, stalled: bool) -> dict[str, int]: ...
     def overdue_deliveries(self, today: date, sent_before: datetime) -> list[OverdueRow]: ...
+    def needed_transfers(self) -> list[NeededTransfer]: ...
     def rates(self, minutes: int) -> list[Rate]: ...
     def decisions(self, limit: int) -> list[Decision]: ...
     def counts(self) -> dict[str, int]: ...

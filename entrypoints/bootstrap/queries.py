@@ -93,6 +93,7 @@ class Queries:
         return OrderDetailQuery(
             store=self._storage.store(),
             is_unknown_sku=lambda sku: self.stock.is_unknown(sku, is_supplied=sku in suppliers),
+            needed_transfers=lambda: self._storage.read_models().on_primary().needed_transfers(),
             suppliers=suppliers,
             is_erased=self._storage.is_erased,
             diagnosis=self._storage.diagnosis(),

@@ -241,6 +241,9 @@ _COMMANDS = {
     ActionName.COUNT_STOCK: lambda _, action, facts: c.CountStock(
         action.warehouse, decode_id(action.sku), facts.counted(action), packed_included=True, confirm=True
     ),
+    ActionName.TRANSFER_STOCK: lambda _, action, _facts: c.TransferStock(
+        action.warehouse, decode_id(action.sku), action.quantity, destination=action.destination, delivery="advised"
+    ),
     ActionName.WRITE_OFF_STOCK: lambda _, action, _facts: c.AdjustStock(
         action.warehouse, decode_id(action.sku), -action.quantity, reason=NOTE
     ),

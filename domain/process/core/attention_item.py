@@ -67,6 +67,7 @@ class ActionName(StrEnum):
     COUNT_STOCK = auto()
     WRITE_OFF_STOCK = auto()
     EXPECT_STOCK = auto()
+    TRANSFER_STOCK = auto()
     SHOW_DELIVERY = auto()
     RECEIVE_DELIVERY = auto()
     MOVE_DELIVERY = auto()
@@ -117,6 +118,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
     - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
     - `shipping`, `order_fees`: a refund of goods includes these charges.
+    - `destination`: the warehouse that receives a transfer from `warehouse`.
     - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
     """
 
@@ -142,6 +144,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     then_dismiss: bool = False
     shipping: bool = False
     order_fees: bool = False
+    destination: str = ""
 
     @property
     def command(self) -> str:
@@ -165,6 +168,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "fees": "--order-fees" if self.order_fees else "",
             "restock": "--restock" if self.restock else "",
             "warehouse": self.warehouse or "WAREHOUSE",
+            "destination": self.destination,
             "sku": shell_quote_id(self.sku),
             "quantity": self.quantity,
             "delivery": shlex.quote(self.delivery),
@@ -184,7 +188,7 @@ NEEDS_PERSONAL_DATA = frozenset(
 
 
 class Kind(StrEnum):
-    """The kinds of problem. The last seven come from the stock, shops, job queue and breakers, not from events."""
+    """The kinds of problem. The last eight come from the stock, shops, job queue and breakers, not from events."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -205,6 +209,7 @@ class Kind(StrEnum):
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     UNKNOWN_SKU = "unknown_sku"
+    TRANSFER_NEEDED = "transfer_needed"
     OVERDUE_DELIVERY = "overdue_delivery"
     SHOP_SYNC = "shop_sync"
     DEAD_LETTER = "dead_letter"
@@ -326,6 +331,7 @@ _COMMANDS = {
     ActionName.COUNT_STOCK: "stock count {warehouse} {sku} QUANTITY",
     ActionName.WRITE_OFF_STOCK: "stock adjust {warehouse} {sku} -{quantity} --reason ...",
     ActionName.EXPECT_STOCK: "stock expect {warehouse} {sku} QUANTITY --delivery ID",
+    ActionName.TRANSFER_STOCK: "stock transfer {warehouse} {destination} {sku} {quantity} --delivery ID",
     ActionName.SHOW_DELIVERY: "stock incoming --delivery {delivery}",
     ActionName.RECEIVE_DELIVERY: "stock receive {warehouse} SKU QUANTITY --delivery {delivery}",
     ActionName.MOVE_DELIVERY: "stock expect --delivery {delivery} --date DATE",

@@ -1,11 +1,28 @@
-"""The needs-attention items for backorders that no warehouse can fill."""
+"""The needs-attention items for backorders that no warehouse can fill, or that need a transfer."""
 
 from collections.abc import Mapping
+from datetime import datetime
+from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.text import Text, product
+from orderwright.domain.text import Text, plural, product
+
+
+class NeededTransfer(NamedTuple):
+    """A backorder that only `warehouse` may fill, such as a store pickup, while `origin` has `available` units.
+
+    `lacking` units must reach `warehouse` for this order and those ahead of it. The order ID and the SKU are encoded.
+    """
+
+    order_id: str
+    sku: str
+    warehouse: str
+    lacking: int
+    origin: str
+    available: int
+    since: datetime
 
 
 def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None = None) -> dict[str, Item]:
@@ -38,3 +55,35 @@ def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
         advice = "If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU."
         actions = (Action(ActionName.SWAP_SKU, order_id, sku=sku), expect, dismiss)
     return Item(kind=Kind.UNKNOWN_SKU, key=key, tag=tag, problem=problem, action=advice, actions=actions)
+
+
+def transfer_key(sku: str) -> str:
+    """Return the key of the item that `transfer_item` builds. The query `needed_transfers` builds the same key."""
+    return f"transfer-{sku}"
+
+
+def transfer_item(need: NeededTransfer) -> Item:
+    """Describe a backorder that a transfer would fill, and offer that transfer."""
+    key = transfer_key(need.sku)
+    transfer = Action(
+        ActionName.TRANSFER_STOCK,
+        warehouse=need.origin,
+        destination=need.warehouse,
+        sku=need.sku,
+        quantity=min(need.lacking, need.available),
+    )
+    problem = Text(
+        "The order can get ",
+        product(decode_id(need.sku)),
+        f" only at {need.warehouse}, which lacks ",
+        plural(need.lacking),
+        f" for it and any older orders; {need.origin} has {need.available} available",
+    )
+    return Item(
+        kind=Kind.TRANSFER_NEEDED,
+        key=key,
+        tag="needs a transfer",
+        problem=problem,
+        action=f"Transfer the units to {need.warehouse}, or dismiss this if a delivery will arrive there in time.",
+        actions=(transfer, Action(ActionName.DISMISS, need.order_id, item=key)),
+    )

@@ -113,6 +113,12 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
         "return": {**order, "number": action.number},
         "step": {**order, "step": action.step, "parcel": action.parcel, "step_key": action.item},
         "stock": {"warehouse": action.warehouse or None, "sku": decode_id(action.sku)},
+        "transfer": {
+            "warehouse": action.warehouse,
+            "destination": action.destination,
+            "sku": decode_id(action.sku),
+            "quantity": action.quantity,
+        },
         "delivery": {"delivery": action.delivery},
         "dead_letter": {"dead_letter_id": action.number},
     }
@@ -219,6 +225,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.COUNT_STOCK: ("count_form", "Count {sku}", "stock"),
     ActionName.WRITE_OFF_STOCK: ("adjust_form", "Adjust {sku}", "stock"),
     ActionName.EXPECT_STOCK: ("expect_form", "Expect", "stock"),
+    ActionName.TRANSFER_STOCK: ("transfer_form", "Transfer stock", "transfer"),
     ActionName.SHOW_DELIVERY: _VIEW_DELIVERY,
     ActionName.RECEIVE_DELIVERY: _VIEW_DELIVERY,
     ActionName.MOVE_DELIVERY: _VIEW_DELIVERY,

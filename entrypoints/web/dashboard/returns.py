@@ -283,7 +283,9 @@ ROUTES = (
     *action_routes("/approve-return/<int:number>/<key:order_id>", "approve_return", approve, action_form),
     *action_routes("/reject-return/<int:number>/<key:order_id>", "reject_return", reject, action_form),
     *action_routes("/cancel-return/<int:number>/<key:order_id>", "cancel_return", cancel, action_form),
-    *action_routes("/receive-return/<int:number>/<key:order_id>", "receive_return", receive, action_form, Role.WAREHOUSE),
+    *action_routes(
+        "/receive-return/<int:number>/<key:order_id>", "receive_return", receive, action_form, Role.WAREHOUSE
+    ),
     *action_routes("/settle-return/<int:number>/<key:order_id>", "settle_return", settle, action_form),
     *action_routes("/buy-return-label/<int:number>/<key:order_id>", "buy_return_label", buy_label, action_form),
     *action_routes("/resolve-parcel/<int:number>/<key:order_id>", "resolve_parcel", resolve_parcel, action_form),

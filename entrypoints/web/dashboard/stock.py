@@ -21,7 +21,12 @@ from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.domain.text import Text, product
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id, required_number, required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import (
+    idempotency_key,
+    parse_id,
+    required_number,
+    required_reason,
+)
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 

@@ -23,7 +23,9 @@ RECENT_SCAN_LIMIT = 10_000
 """The number of newest orders that such a search scans."""
 
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}
-_LIVE_ITEMS = {name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus")}
+_LIVE_ITEMS = {
+    name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus", "needed_transfers")
+}
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
     "oldest": SQL("s.placed_position >= %(oldest)s"),

@@ -15,6 +15,7 @@ from orderwright.application.projections import query_interface
 from orderwright.application.projections.order_stages import OPEN_STAGES, STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain.process.core.attention_item import Action
+from orderwright.domain.process.stock.attention import NeededTransfer
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
@@ -94,6 +95,10 @@ class ReadModelQueries:
         """Return the deliveries with a date before `today`, and the undated transfers that left before `sent_before`."""
         rows = self._attention_rows("overdue_deliveries", today=today, sent_before=sent_before)
         return [query_interface.OverdueRow(*row) for row in rows]
+
+    def needed_transfers(self) -> list[NeededTransfer]:
+        """Return the backorders that only one warehouse may fill, while another has the stock."""
+        return [NeededTransfer(*row) for row in self._attention_rows("needed_transfers")]
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""

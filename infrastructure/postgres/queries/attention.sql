@@ -57,6 +57,33 @@ WHERE b.sku IN (
         WHERE e.stream = 'process-' || a.order_id AND e.type = 'AttentionDismissed'
           AND e.data ->> 'item' = 'sku-' || b.sku OFFSET 0))
 
+-- name: needed_transfers
+-- The backorders that only their own warehouse may fill (`local`), if its stock and the transfers on their way there do
+-- not cover the queue up to that order. The origin is the other warehouse with the most available units.
+SELECT q.order_id, w.sku, w.warehouse, (q.up_to_here - supply.units)::bigint AS lacking, origin.warehouse AS origin,
+    origin.available, q.since
+FROM (SELECT DISTINCT warehouse, sku FROM stock_queue_blocks_v1 WHERE local > 0) AS w
+CROSS JOIN LATERAL (
+    SELECT l.warehouse, l.available FROM stock_levels_v1 l
+    WHERE l.sku = w.sku AND l.warehouse <> w.warehouse AND l.available > 0
+    ORDER BY l.available DESC, l.warehouse LIMIT 1) AS origin
+CROSS JOIN LATERAL (
+    SELECT l.on_hand - l.allocated + (
+        SELECT coalesce(sum(d.outstanding), 0) FROM stock_deliveries_v1 d
+        WHERE d.warehouse = w.warehouse AND d.sku = w.sku AND d.origin <> '') AS units
+    FROM stock_levels_v1 l WHERE l.warehouse = w.warehouse AND l.sku = w.sku OFFSET 0) AS supply
+CROSS JOIN LATERAL (
+    SELECT e.order_id, e.since, e.local, sum(e.backordered) OVER (ORDER BY e.since, e.place) AS up_to_here
+    FROM stock_queue_blocks_v1 b JOIN stock_queue_v1 e USING (block, sku, warehouse)
+    WHERE b.warehouse = w.warehouse AND b.sku = w.sku) AS q
+WHERE q.local > 0 AND q.up_to_here > supply.units
+  AND NOT EXISTS (
+    SELECT FROM attention_orders_v1 a
+    WHERE a.order_id = q.order_id AND EXISTS (
+        SELECT FROM events e
+        WHERE e.stream = 'process-' || a.order_id AND e.type = 'AttentionDismissed'
+          AND e.data ->> 'item' = 'transfer-' || w.sku OFFSET 0))
+
 -- name: shop_items
 SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order_id AS key, o.problem_since AS since,
     o.problem, o.shop

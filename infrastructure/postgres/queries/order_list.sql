@@ -2,7 +2,8 @@
 -- newest first, so the cost of a page barely depends on the number of orders. {conditions} are the remaining filters.
 
 -- name: page
-WITH unknown_skus AS MATERIALIZED (SELECT u.order_id, u.sku FROM ({unknown_skus}) AS u)
+WITH unknown_skus AS MATERIALIZED (SELECT u.order_id, u.sku FROM ({unknown_skus}) AS u),
+    needed_transfers AS MATERIALIZED (SELECT t.order_id FROM ({needed_transfers}) AS t)
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
     s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
         s.units,
@@ -19,6 +20,8 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
                 SELECT DISTINCT ARRAY['unknown_sku',
                     CASE WHEN u.sku = ANY (%(supplied)s::text[]) THEN 'cannot ship' ELSE 'unknown SKU' END, '', '', NULL]
                 FROM unknown_skus u WHERE u.order_id = s.order_id) END
+        || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM needed_transfers)
+            THEN ARRAY[ARRAY['transfer_needed', 'needs a transfer', '', '', NULL]] END
 FROM (
     SELECT f.placed_position FROM (
         {ways}
@@ -88,7 +91,10 @@ ORDER BY i.placed_position DESC LIMIT %(limit)s)
 
 -- name: with_live_items
 (SELECT s.placed_position FROM order_summary_v1 s
-WHERE s.order_id = ANY (ARRAY(SELECT i.order_id FROM ({job_items}) AS i UNION ALL SELECT order_id FROM unknown_skus))
+WHERE s.order_id = ANY (ARRAY(
+    SELECT i.order_id FROM ({job_items}) AS i
+    UNION ALL SELECT order_id FROM unknown_skus
+    UNION ALL SELECT order_id FROM needed_transfers))
   AND {conditions}
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
 

@@ -1,4 +1,4 @@
-"""The needs-attention items that come from the stock read model: unknown SKUs and overdue deliveries."""
+"""The needs-attention items that come from the stock read model: unknown SKUs, needed transfers and overdue deliveries."""
 
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -10,7 +10,7 @@ from orderwright import commands as c
 from orderwright.application.intake.accept import Intake
 from orderwright.application.settings.loader import load
 from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
-from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.order import Service, ShippingPolicy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
@@ -110,6 +110,43 @@ def test_an_unknown_sku_that_replaced_a_download_is_listed_until_it_is_dismissed
     assert "book replaced a download" in operator.run("attention list --kind unknown_sku").stdout
     operator.run("attention dismiss o1 download-book --reason download")
     assert settle(operator) == [("o2", "sku-p%2Ct")]
+
+
+def test_a_pickup_that_waits_for_stock_of_another_warehouse_offers_the_transfer(operator, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", '[{"id": "north"}, {"id": "store"}]')
+    warehouses = (Warehouse(id="north"), Warehouse(id="store"))
+    operator.run("stock receive store cup 1 --delivery d1")
+    for order_id, policy in (("o1", ShippingPolicy.COMPLETE), ("o2", ShippingPolicy.PARTIAL)):
+        operator.place(order_id, lines=(CUPS,), service=Service.PICK_UP, pickup_at="store", policy=policy)
+        listed = settle(operator, warehouses=warehouses)
+    assert listed == [("o2", "transfer-cup"), ("o1", "transfer-cup")]
+    newer, older = operator.items()
+    assert older.command == "orderwright stock transfer north store cup 2 --delivery ID"
+    assert newer.command == "orderwright stock transfer north store cup 5 --delivery ID"
+    assert older.command in operator.run("orders show o1").stdout
+    assert operator.run("orders list --stuck").stdout.count("needs a transfer") == 2
+    assert operator.alerts() == {"needed transfers"}
+
+    operator.run(older.command)
+    assert [(item.order_id, item.actions[0].quantity) for item in operator.items()] == [("o2", 3)]
+    operator.run("stock cancel-incoming --delivery ID --lost")
+    operator.run("attention dismiss o2 transfer-cup --reason supplier")
+    assert [item.order_id for item in operator.items()] == ["o1"]
+    operator.run(older.command.replace("ID", "T-2"))
+    assert operator.items() == []
+    operator.run("stock receive store cup 2 --delivery T-2")
+    assert settle(operator, warehouses=warehouses) == []
+    assert operator.shop.view("o1").fulfillments[1].warehouse() == "store"
+
+
+def test_a_pickup_gets_no_transfer_item_while_other_orders_need_all_stock(operator):
+    warehouses = (Warehouse(id="north"), Warehouse(id="store"))
+    operator.run("stock adjust north cup --reason broken -- -997")
+    operator.place("o1", lines=(CUPS,))
+    operator.place("o2", lines=(CUPS,), service=Service.PICK_UP, pickup_at="store")
+    assert settle(operator, warehouses=warehouses) == []
+    operator.run("stock receive north cup 1 --delivery d1")
+    assert [(item.order_id, item.actions[0].quantity) for item in operator.items()] == [("o2", 1)]
 
 
 def expect(operator, delivery, day, *skus):

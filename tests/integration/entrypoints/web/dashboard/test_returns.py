@@ -63,7 +63,7 @@ def test_the_warehouse_role_receives_a_return_but_cannot_settle_it(shop, databas
     assert "Return 1 is received." in order_page
     assert "Oslo" not in order_page
     view = shop.view("o1")
-    assert (view.returns.by_number[1].status, shop.stock().on_hand) == ("received", 1)
+    assert (view.returns.by_number[1].status, shop.stock("cup", "MAIN").on_hand) == ("received", 1)
     assert not view.payment.refunds
     assert staff.get("/settle-return/1/o1").status_code == 403
     catch_up(database)

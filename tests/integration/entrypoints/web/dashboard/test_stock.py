@@ -7,8 +7,10 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.shipping.packing import PackParcel
+from orderwright.domain.order import Service
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -116,6 +118,19 @@ def test_an_unknown_sku_is_dismissed_from_the_home_page(shop, database, admin):
     catch_up(database)
     assert "Nothing needs attention" in admin.page("/attention").text
     assert "The order waits for pot" not in admin.page("/order/o1").text
+
+
+def test_the_item_of_a_waiting_pickup_fills_in_the_transfer(shop, database, staff):
+    shop.receive("pot", 1, warehouse="south")
+    shop.place("o1", service=Service.PICK_UP, pickup_at="south")
+    worker = shop.worker(steps=ALLOCATION, warehouses=(Warehouse(id="north"), Warehouse(id="south")))
+    drive(shop, lambda: shop.stock("cup", "south").backordered, worker, wake_ready_jobs=True)
+    catch_up(database)
+    assert "can get cup only at south, which lacks 3 units" in text(staff.get("/order/o1"))
+    staff.follow(staff.submit("/attention", "/stock/transfer", delivery="T-1"))
+    assert (shop.stock().on_hand, shop.stock("cup", "south").incoming["T-1"].outstanding) == (47, 3)
+    catch_up(database)
+    assert "Nothing needs attention" in staff.page("/attention").text
 
 
 def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, database, staff):
