@@ -52,9 +52,13 @@ class Row(NamedTuple):
 
 
 class Table:
-    """A CSV file with a header row. The encoding and delimiter are detected; titles and blank rows are skipped."""
+    """A CSV file with a header row. The encoding and delimiter are detected; titles and blank rows are skipped.
 
-    def __init__(self, path: Path | MemoryFile, columns: Sequence[Column]) -> None:
+    `header_advice` ends the error about a missing header.
+    """
+
+    def __init__(self, path: Path | MemoryFile, columns: Sequence[Column], *, header_advice: str = "") -> None:
+        self._header_advice = header_advice
         self._path = path
         self._columns = columns
         self._warnings: list[str] = []
@@ -162,7 +166,8 @@ class Table:
             self._check_titles(header, titles)
             return header
         expected = "all required columns" if hint and len(required) > 8 else f"the columns {', '.join(required)}"
-        raise CommandRefused(f"the file has no header row with {expected}{hint}", field=str(self._path))
+        advice = f"; {self._header_advice}" if self._header_advice else ""
+        raise CommandRefused(f"the file has no header row with {expected}{hint}{advice}", field=str(self._path))
 
     def _match(self, names: Sequence[str]) -> dict[str, list[int]]:
         """Return the positions of the headers that match each column."""

@@ -2,26 +2,38 @@
 
 An export lists a whole catalog, so rows without stock of their own are skipped. WooCommerce's `Stock` and Shopify's
 columns per location exclude the units that the shop has reserved for open orders, although those are still on hand.
+Two products of a shop can share a SKU and show the same goods, so such rows are never added up.
 A `place` is a stock location in an export, whereas a row's `.location` is its position in the file, for messages.
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
 from orderwright.application.files.csv_cells import TOTAL, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
-from orderwright.application.stock.stock_csv import COUNT, NAMED_WAREHOUSE, SKU, StockRow, StockTable
+from orderwright.application.stock.stock_csv import (
+    COUNT,
+    NAMED_WAREHOUSE,
+    SKU,
+    ColumnNames,
+    StockRow,
+    StockTable,
+    naming_advice,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
 _SHOPIFY_DETAILS = re.compile(r"|handle|title|option\d(name|value)|sku|hscode|coo|barcode|binname|variant.*")
 _ODOO_QUANTITIES = {"quantity", "inventoriedquantity", "onhand", "onhandquantity", "quantityonhand"}
 _ODOO_PRODUCT = re.compile(r"\[(.+?)\]")  # the start of "[CUP-BLUE] Blue cup"
+_WOOCOMMERCE_TYPE = re.compile(r"(simple|variable|variation|grouped|external)(, ?(downloadable|virtual))*")
+_SAMPLE_ROWS = 100
 
 
 class _Layout(NamedTuple):
@@ -31,6 +43,8 @@ class _Layout(NamedTuple):
     quantities: Sequence[str]
     has_location_columns: bool = False  # each quantity column is a location; otherwise the first filled one counts
     excludes_reserved: bool = False
+    is_shop: bool = True
+    product_type: str = "type"
 
 
 @dataclass(slots=True, kw_only=True)
@@ -44,14 +58,19 @@ class CountFile:
     warehouse: str = ""
     locations: Sequence[str] = ()
     reserved: Mapping[str, int] | None = None
+    names: ColumnNames = field(default_factory=ColumnNames)
     warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
-        """Yield the rows, including negative ones. Raise `CommandRefused` first if anything is invalid or ambiguous."""
-        layout = _detect_layout(self.path)
+        """Yield the rows, including negative ones and those with a `problem`.
+
+        Raise `CommandRefused` first if anything is invalid or ambiguous.
+        """
+        layout = _detect_layout(self.path, self.names, adds_reserved=self.reserved is not None)
         excludes_reserved = layout is not None and layout.excludes_reserved
         if self.reserved is not None and not excludes_reserved:
-            raise CommandRefused("--add-reserved is only for exports that omit the units of open orders; remove it")
+            advice = "remove it" if layout else f"if this is WooCommerce's export, {naming_advice(self.path)}"
+            raise CommandRefused(f"--add-reserved is only for exports that omit the units of open orders; {advice}")
         if excludes_reserved and isinstance(self.path, MemoryFile):  # the dashboard cannot add those units
             raise CommandRefused("this export omits the units of open orders, so it is not a count of the shelves")
         if self.reserved is None and excludes_reserved:
@@ -59,31 +78,47 @@ class CountFile:
         if layout is None:
             if self.locations:
                 raise CommandRefused("--location selects rows only in an export of Shopify or Odoo")
-            yield from StockTable(self.path, "on_hand", signed=True, warehouse=self.warehouse, warnings=self.warnings)
+            yield from StockTable(
+                self.path,
+                "on_hand",
+                signed=True,
+                warehouse=self.warehouse,
+                names=self.names,
+                allows_empty=True,
+                warnings=self.warnings,
+            )
             return
         reserved = dict(self.reserved or {})
-        for row in self._select(list(self._export_rows(layout))):
-            units = reserved.pop(decode_id(row.sku), 0)
+        rows = list(self._export_rows(layout))
+        for row in self._select(_mark_repeats(rows) if layout.is_shop else rows):
+            units = 0 if row.problem else reserved.pop(decode_id(row.sku), 0)
             if units:
                 self.warnings.append(f"{row.location}: added {units} x {decode_id(row.sku)} for the shop's open orders")
             yield row._replace(units=row.units + units)
 
     def _export_rows(self, layout: _Layout) -> Iterator[StockRow]:
         """Yield the stock of all places, with the place as the row's `warehouse`. Warn about each skipped row."""
-        columns = [Column(layout.sku), Column("location", required=False), Column("type", required=False)]
+        columns = [
+            Column(layout.sku, exact=bool(self.names.sku)),
+            Column("location", required=False),
+            Column(layout.product_type, required=False),
+        ]
         columns += [Column(name, numeric=name == layout.quantities[-1], exact=True) for name in layout.quantities]
+        for name in layout.quantities:
+            if name.endswith("?") or normalize_header(name) == "instock":
+                raise CommandRefused(f"the column {name[:40]!r} is a flag, not a quantity; use the number of units")
         table = Table(self.path, columns)
         records = list(table.read(iter))
         self.warnings += table.warnings
         products = [record.cells[layout.sku] for record in records if record.cells[layout.quantities[-1]]]
-        has_names = layout.sku == "product" and any(" " in text or "[" in text for text in products)
+        has_names = normalize_header(layout.sku) == "product" and any(" " in text or "[" in text for text in products)
         for record in records:
             sku = record.cells[layout.sku].removeprefix("'")  # exports escape cells that a spreadsheet would change
             if has_names:  # Odoo writes only the name of a product that has no SKU
                 match = _ODOO_PRODUCT.match(sku)
                 sku = match[1] if match else ""
             for place, quantity in _quantities_by_place(layout, record).items():
-                reason = _why_no_stock(sku, quantity, record.cells["type"])
+                reason = _why_no_stock(sku, quantity, record.cells[layout.product_type])
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     self.warnings.append(f"{record.location}: skipped, because {subject} {reason}")
@@ -117,13 +152,76 @@ class CountFile:
         return [row._replace(warehouse=self.warehouse) for row in rows if row.warehouse in selected]
 
 
-def _detect_layout(path: Path | MemoryFile) -> _Layout | None:
+def _detect_layout(path: Path | MemoryFile, names: ColumnNames, *, adds_reserved: bool) -> _Layout | None:
     """Return the layout of an export, or None for any other file. A pipe can be read only once, so it is no export."""
-    with suppress(UnreadableTextError):  # reading the rows reports it
-        for names in header_candidates(TextLines(path)) if path.is_file() else ():
-            if layout := _layout_of(names):
-                return layout
-    return None
+    sku, quantity = names.columns(SKU, COUNT)
+    if not path.is_file():
+        return None
+    try:
+        candidates = header_candidates(TextLines(path))
+    except UnreadableTextError:  # reading the rows reports it
+        return None
+    for header in candidates:
+        if layout := _layout_of(header) or _shopify_products(header, names):
+            return _with_names(layout, names)
+    if not (any(names) or adds_reserved):
+        return None
+    return _translated_woocommerce(path, sku, quantity, is_declared=any(names) and adds_reserved)
+
+
+def _with_names(layout: _Layout, names: ColumnNames) -> _Layout:
+    """Read the named columns of a known export. Staff may have added a column with their own count."""
+    layout = layout._replace(sku=names.sku or layout.sku)
+    if not names.quantity:
+        return layout
+    quantity = normalize_header(names.quantity)
+    is_usual = quantity in map(normalize_header, layout.quantities)
+    excludes_reserved = layout.excludes_reserved if is_usual else quantity.startswith("available")
+    return layout._replace(quantities=[names.quantity], excludes_reserved=excludes_reserved)
+
+
+def _shopify_products(header: Sequence[str], names: ColumnNames) -> _Layout | None:
+    """Refuse Shopify's product export, unless it has a count column or the user has named one."""
+    headers = set(map(normalize_header, header))
+    is_product_export = {"handle", "variantsku"} <= headers or {"urlhandle", "sku"} <= headers
+    if not is_product_export or NAMED_WAREHOUSE.is_among(headers):
+        return None
+    if normalize_header(names.quantity) in {"variantinventoryqty", "inventoryquantity"}:
+        return _Layout("variant sku" if "variantsku" in headers else "sku", [names.quantity], excludes_reserved=True)
+    if names.quantity or COUNT.is_among(headers):
+        return None
+    raise CommandRefused(
+        "this is Shopify's product export, which does not list the units on hand; export the inventory with all "
+        "states instead, under Products > Inventory"
+    )
+
+
+def _translated_woocommerce(
+    path: Path | MemoryFile, sku: Column, quantity: Column, *, is_declared: bool
+) -> _Layout | None:
+    """Recognize WooCommerce's export in any language by its product types, which are not translated.
+
+    The export can omit that column, so `is_declared` says that the user has named its columns and adds reserved units.
+    """
+    try:
+        with Table(path, [sku, quantity]).open(TextLines(path), allow_footnote=True) as (header, rows):
+            sample = [cells for _, cells in islice(rows, _SAMPLE_ROWS)]
+    except CommandRefused:
+        if is_declared:
+            raise
+        return None  # reading the rows reports it
+    if NAMED_WAREHOUSE.is_among(set(map(normalize_header, header.names))):
+        return None
+    type_columns = [
+        name
+        for index, name in enumerate(header.names)
+        if 2 * sum(bool(_WOOCOMMERCE_TYPE.fullmatch(cells[index])) for cells in sample) > len(sample)
+    ]
+    if not (type_columns or is_declared):
+        return None
+    sku_header = header.names[header.indexes[sku.name]]
+    quantity_header = header.names[header.indexes[quantity.name]]
+    return _Layout(sku_header, [quantity_header], excludes_reserved=True, product_type=next(iter(type_columns), "type"))
 
 
 def _layout_of(names: Sequence[str]) -> _Layout | None:
@@ -147,8 +245,14 @@ def _layout_of(names: Sequence[str]) -> _Layout | None:
     if len(quantities) == 1 and not SKU.is_among(headers):  # Odoo
         for name in ("internalreference", "productinternalreference", "product"):
             if name in headers:
-                return _Layout(name, quantities)
+                return _Layout(name, quantities, is_shop=False)
     return None
+
+
+def _mark_repeats(rows: Sequence[StockRow]) -> list[StockRow]:
+    counts = Counter((row.warehouse, row.sku) for row in rows)
+    problem = "is in several rows that may show the same goods"
+    return [row._replace(problem=problem) if counts[row.warehouse, row.sku] > 1 else row for row in rows]
 
 
 def _quantities_by_place(layout: _Layout, record: Row) -> dict[str, str]:

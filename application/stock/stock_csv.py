@@ -1,6 +1,7 @@
 """Read stock quantities from a CSV file or from pasted lines. Errors name the line of the invalid row."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,8 +12,11 @@ from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, par
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
 from orderwright.application.files.text_files import MemoryFile, TextLines
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 
+_MAX_NAMED_SKUS = 20
 _FOOTNOTE = re.compile(r"(?!\S+ +\S+ +[+-]?[0-9]+$)[^,;|\t ]+ [^,;|\t]+")  # words, but not a row with other delimiters
+_DELIMITER = re.compile(r"[,;|\t]")
 
 _RECEIVED = ("received", "quantity received", "qty received", "received quantity", "received qty", "delivered")
 _ADJUSTED = ("adjustment", "change", "difference", "delta")
@@ -30,20 +34,42 @@ REASON = Column("reason", required=False)
 
 
 class StockRow(NamedTuple):
-    """A quantity of one SKU at one warehouse, with the row's location in the file and its extra columns."""
+    """A quantity of one SKU at one warehouse, with the row's location in the file and its extra columns.
+
+    A row with a `problem`, such as "has no quantity", has no usable quantity, so a count skips its SKU.
+    """
 
     location: str
     warehouse: str
     sku: str
     units: int
     extra: Mapping[str, str]
+    problem: str = ""
+
+
+class ColumnNames(NamedTuple):
+    """The headers that the user has named for the SKU and the quantity. An empty name leaves the usual headers."""
+
+    sku: str = ""
+    quantity: str = ""
+
+    def columns(self, sku: Column, quantity: Column) -> tuple[Column, Column]:
+        """Replace the usual columns with the named ones. Raise `CommandRefused` if both would read one column."""
+        if self.sku:
+            sku = Column(self.sku, exact=True)
+        if self.quantity:
+            quantity = Column(self.quantity, numeric=True, exact=True)
+        if sku.is_among({normalize_header(quantity.name)}) or quantity.is_among({normalize_header(sku.name)}):
+            raise CommandRefused("the SKU and the quantity need different columns")
+        return sku, quantity
 
 
 @dataclass(slots=True)
 class StockTable:
     """A CSV file with `warehouse`, `sku` and a quantity column. With `warehouse`, all rows belong to that one.
 
-    Iteration collects warnings about skipped rows and a guessed encoding.
+    Iteration collects warnings about skipped rows and a guessed encoding. With `allows_empty`, an empty quantity is
+    the row's `problem` instead of an error. `names` is None if the user has no way to name columns.
     """
 
     path: Path | MemoryFile
@@ -52,6 +78,8 @@ class StockTable:
     signed: bool = False
     expected: bool = False
     warehouse: str = ""
+    names: ColumnNames | None = None
+    allows_empty: bool = False
     warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
@@ -59,17 +87,17 @@ class StockTable:
         synonyms = _ADJUSTED if self.signed else _RECEIVED
         quantity = Column(self.column, (*QUANTITY_HEADERS, *(_EXPECTED if self.expected else synonyms)), numeric=True)
         warehouse = NAMED_WAREHOUSE if self.warehouse else _WAREHOUSE
-        table = Table(
-            self.path, (warehouse, SKU, COUNT if self.column == COUNT.name else quantity, *self.extra_columns)
-        )
-        yield from table.read(lambda rows: self._parse(table, rows))
+        sku, quantity = (self.names or ColumnNames()).columns(SKU, COUNT if self.column == COUNT.name else quantity)
+        advice = "" if self.names is None or all(self.names) else naming_advice(self.path)
+        table = Table(self.path, (warehouse, sku, quantity, *self.extra_columns), header_advice=advice)
+        yield from table.read(lambda rows: self._parse(table, rows, sku.name, quantity.name))
         self.warnings[:] = table.warnings
 
-    def _parse(self, table: Table, rows: Iterator[Row]) -> Iterator[StockRow]:
+    def _parse(self, table: Table, rows: Iterator[Row], sku_column: str, quantity_column: str) -> Iterator[StockRow]:
         count = total = 0
         has_only_flags = True
         for location, cells, _ in rows:
-            warehouse, sku, quantity = cells["warehouse"], cells["sku"], cells[self.column]
+            warehouse, sku, quantity = cells["warehouse"], cells[sku_column], cells[quantity_column]
             if self.warehouse and sku:
                 if warehouse not in {"", self.warehouse}:
                     raise CommandRefused(
@@ -88,6 +116,9 @@ class StockTable:
                     )
                 table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
                 continue
+            if self.allows_empty and not quantity and not _DELIMITER.search(sku):
+                yield StockRow(location, warehouse, parse_id(sku, "sku", location), 0, {}, "has no quantity")
+                continue
             units = parse_units(quantity, "quantity", location, signed=self.signed)
             has_only_flags = has_only_flags and units in {0, 1}
             if count and units == total and (TOTAL.fullmatch(sku) or TOTAL.fullmatch(warehouse)):
@@ -95,19 +126,26 @@ class StockTable:
             count, total = count + 1, total + units
             extra = {column.name: cells[column.name] for column in self.extra_columns}
             yield StockRow(location, warehouse, parse_id(sku, "sku", location), units, extra)
-        header = table.header.names[table.header.indexes[self.column]]
+        header = table.header.names[table.header.indexes[quantity_column]]
         is_woocommerce = {"id", "name", "instock"} <= set(map(normalize_header, table.header.names))
         if count and has_only_flags and (header.endswith("?") or is_woocommerce):
             problem = f"the column {header[:40]!r} is a flag, not a quantity; export the number of units too"
             raise CommandRefused(problem, field=str(self.path))
 
 
-def pasted_table(text: str) -> MemoryFile:
+def naming_advice(path: Path | MemoryFile) -> str:
+    """Say how to read a file whose headers are not recognized."""
+    if isinstance(path, MemoryFile):
+        return "enter the headers of your SKU and quantity columns below the file"
+    return "name other headers with --sku-column and --quantity-column"
+
+
+def pasted_table(text: str, *, has_header: bool = False) -> MemoryFile:
     """Return pasted or typed lines as a file for `StockTable`. Lines without a header are a SKU and its quantity.
 
     The first line determines the delimiter. In a line without it, the last space separates the two values.
     """
-    if _has_header(text):
+    if has_header or _has_header(text):
         return MemoryFile(text.encode())
     text = dedent(text)  # removes empty columns on the left
     first = text.strip().partition("\n")[0]
@@ -117,7 +155,10 @@ def pasted_table(text: str) -> MemoryFile:
     if _has_header(text):
         return MemoryFile(text.encode())
     if delimiter in first.strip(f"{delimiter} ").partition(delimiter)[2]:
-        raise CommandRefused("there are more than two columns; add a first line that names them, with SKU and Quantity")
+        raise CommandRefused(
+            "there are more than two columns; add a first line that names them, with SKU and Quantity, or enter your "
+            "own headers below the file"
+        )
     return MemoryFile(f"sku{delimiter}quantity\n{text}".encode(), added_lines=1)
 
 
@@ -134,3 +175,15 @@ def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:
         key = (row.warehouse, row.sku, *(row.extra[name] for name in extra_keys))
         merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
     return list(merged.values())
+
+
+def describe_sums(rows: Iterable[StockRow]) -> str:
+    """Name the SKUs whose rows `merge_rows` adds up, or return an empty string if there are none."""
+    counts = Counter((row.warehouse, row.sku) for row in rows)
+    skus = list(dict.fromkeys(decode_id(sku) for (_, sku), count in counts.items() if count > 1))
+    more = f" and {len(skus) - _MAX_NAMED_SKUS} more" if len(skus) > _MAX_NAMED_SKUS else ""
+    return (
+        f"the quantities of lines with the same SKU were added up: {', '.join(skus[:_MAX_NAMED_SKUS])}{more}"
+        if skus
+        else ""
+    )

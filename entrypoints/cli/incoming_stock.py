@@ -58,6 +58,8 @@ def expect(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
+    sku_column: stock.SkuColumn = "",
+    quantity_column: stock.QuantityColumn = "",
 ) -> int:
     """Announce a supplier's delivery, or change its quantities or its date.
 
@@ -67,8 +69,9 @@ def expect(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.stock.incoming_stock import ExpectStock, outstanding_deliveries
 
     default = _date(day)
+    names = stock.column_names(file, sku_column, quantity_column)
     if file is not None:
-        table = StockTable(file, "quantity", (DELIVERY, DATE), warehouse=warehouse or "", expected=True)
+        table = StockTable(file, "quantity", (DELIVERY, DATE), warehouse=warehouse or "", expected=True, names=names)
         rows = _dated_rows(cli, table, delivery, sku, quantity)
     elif not delivery:
         raise Usage("specify the delivery's ID with --delivery")
@@ -108,6 +111,8 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None, typer.Option(help="CSV file with the columns `sku` and `quantity`", exists=True)
     ] = None,
+    sku_column: stock.SkuColumn = "",
+    quantity_column: stock.QuantityColumn = "",
 ) -> int:
     """Send units that no order needs to another warehouse.
 
@@ -117,10 +122,11 @@ def transfer(  # noqa: PLR0913 - one parameter per option
 
     checked_id(delivery, "--delivery")
     stock.checked_warehouse(destination, "TO")
+    names = stock.column_names(file, sku_column, quantity_column)
     if file is None:
         rows = [stock.single_row(origin, sku, quantity)]
     else:
-        rows = stock.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
+        rows = stock.read_rows(cli, StockTable(file, "quantity", warehouse=origin, names=names), sku, quantity)
         rows = [row for row in merge_rows(rows) if row.units]
         stock.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))

@@ -12,7 +12,7 @@ import typer
 
 from orderwright.application.files.csv_cells import parse_units
 from orderwright.application.files.csv_reader import normalize_header
-from orderwright.application.stock.stock_csv import REASON, StockRow, StockTable, merge_rows
+from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockRow, StockTable, merge_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import (
@@ -45,6 +45,10 @@ Warehouse = Annotated[
     str | None, typer.Argument(metavar="WAREHOUSE", help="warehouse ID; omit it if --file has a warehouse column")
 ]
 Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
+SkuColumn = Annotated[str, typer.Option(metavar="HEADER", help="header of the file's SKU column", show_default=False)]
+QuantityColumn = Annotated[
+    str, typer.Option(metavar="HEADER", help="header of the file's quantity column", show_default=False)
+]
 COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
@@ -95,6 +99,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
             help="CSV file of received stock, with the columns `warehouse`, `sku` and `quantity`", exists=True
         ),
     ] = None,
+    sku_column: SkuColumn = "",
+    quantity_column: QuantityColumn = "",
 ) -> int:
     """Add delivered goods to stock. Repeating the command with the same delivery ID adds only SKUs not yet recorded.
 
@@ -113,8 +119,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.stock.commands import ReceiveStock
 
     checked_id(delivery, "--delivery")
+    names = column_names(file, sku_column, quantity_column)
     if file is not None:
-        rows = read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
+        rows = read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or "", names=names), sku, quantity)
         return _receive_rows(cli, merge_rows(rows), delivery, part)
     row = single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
@@ -168,7 +175,7 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> i
 
 
 @command(app, "adjust", options=WRITE_OPTIONS, context={"ignore_unknown_options": True})
-def adjust(
+def adjust(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     warehouse: Warehouse = None,
@@ -189,6 +196,8 @@ def adjust(
             exists=True,
         ),
     ] = None,
+    sku_column: SkuColumn = "",
+    quantity_column: QuantityColumn = "",
 ) -> int:
     """Correct a stock level by the number of units lost or found.
 
@@ -196,6 +205,7 @@ def adjust(
     """
     from orderwright.application.stock.commands import AdjustStock
 
+    names = column_names(file, sku_column, quantity_column)
     if cli.key:
         checked_id(cli.key, "--key")
     elif file is not None and not cli.dry_run:
@@ -216,7 +226,7 @@ def adjust(
             row = single_row(warehouse, sku, quantity)
             check_warehouses(cli, runtime, [row])
             return report(cli, request(row), adjust_row(row))
-        table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
+        table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "", names=names)
         rows = merge_rows(read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
@@ -261,6 +271,12 @@ def single_row(warehouse: str | None, sku: str | None, quantity: int | None) -> 
     if warehouse is None or sku is None or quantity is None:
         raise Usage("specify WAREHOUSE SKU QUANTITY, or --file")
     return StockRow("", checked_warehouse(warehouse), parse_id(sku, "SKU"), quantity, {})
+
+
+def column_names(file: Path | None, sku_column: str, quantity_column: str) -> ColumnNames:
+    if file is None and (sku_column or quantity_column):
+        raise Usage("--sku-column and --quantity-column need --file")
+    return ColumnNames(sku_column.strip(), quantity_column.strip())
 
 
 def read_rows(cli: Cli, table: "StockTable | CountFile", *arguments: object) -> list[StockRow]:

@@ -10,7 +10,7 @@ import typer
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import StockRow, merge_rows
+from orderwright.application.stock.stock_csv import StockRow, describe_sums, merge_rows
 from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -42,6 +42,8 @@ def count(  # noqa: PLR0913 - one parameter per option
         Path | None,
         typer.Option(help="CSV file with `warehouse`, `sku` and `quantity`, or a shop's or Odoo's export", exists=True),
     ] = None,
+    sku_column: stock.SkuColumn = "",
+    quantity_column: stock.QuantityColumn = "",
     location: Annotated[
         list[str] | None, typer.Option(help="read only this location of an export; repeat it to add up several")
     ] = None,
@@ -66,8 +68,9 @@ def count(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
 
-    A file needs --key, or --at with a date, so that a rerun changes nothing. Its rows for the same SKU are summed, and a SKU that it
-    does not list keeps its stock. The command names each SKU that it skips, and then exits with code 4.
+    A file needs --key, or --at with a date, so that a rerun changes nothing. A SKU that it does not list keeps its
+    stock. Rows for the same SKU are summed, except at one location of a shop's export, where the SKU is skipped. So is
+    a SKU with an empty or negative quantity. The command names each SKU that it skips, and then exits with code 4.
     """
     from orderwright.application.stock.count_batches import CountRun
     from orderwright.application.stock.count_stock import CountStock
@@ -78,15 +81,18 @@ def count(  # noqa: PLR0913 - one parameter per option
         counted_at = None if at is None else parse_time_of_day(at, cli.settings.zone, field="--at")
     if picked is not None and (file or packed == "included"):
         raise Usage("--picked cannot be combined with --file or --packed included; add the units to the quantity")
-    has_negative_stock = False
+    names = stock.column_names(file, sku_column, quantity_column)
+    has_skipped_rows = False
     if file is None:
         if location or add_reserved:
             raise Usage("--location and --add-reserved need --file")
         rows = [stock.single_row(warehouse, sku, quantity)]
     elif cli.key or cli.dry_run or (at and not is_age(at)):
         reserved = _reserved_units(cli, add_reserved) if add_reserved else None
-        table = CountFile(path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved)
-        rows, has_negative_stock = _read(cli, table, sku, quantity)
+        table = CountFile(
+            path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved, names=names
+        )
+        rows, has_skipped_rows = _read(cli, table, sku, quantity)
     else:
         raise Usage(
             "--file needs --at with the date and time of the count, or an idempotency --key such as count-2026-11-23"
@@ -113,7 +119,7 @@ def count(  # noqa: PLR0913 - one parameter per option
             run.record(show, dry_run=cli.dry_run)
     _print_skus(cli, rows, run.skus)
     code = _summarize(cli, run.skus)
-    return PARTIAL if code == OK and has_negative_stock else code
+    return PARTIAL if code == OK and has_skipped_rows else code
 
 
 def _reserved_units(cli: Cli, shop: str) -> Counter[str]:
@@ -130,17 +136,17 @@ def _reserved_units(cli: Cli, shop: str) -> Counter[str]:
 
 
 def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow], bool]:
-    """Return one row per SKU, and whether a negative row was skipped. Its SKU's other rows are skipped too."""
+    """Return one row per SKU, and whether an unusable row was skipped. Its SKU's other rows are skipped too."""
     rows = stock.read_rows(cli, table, *arguments)
-    negative = {(row.warehouse, row.sku): row for row in rows if row.units < 0}
-    for row in negative.values():
-        cli.echo(f"{row.location}: skipped, because {decode_id(row.sku)} has negative stock ({row.units}); count it")
-    rows = [row for row in rows if (row.warehouse, row.sku) not in negative]
+    unusable = {(row.warehouse, row.sku): row for row in rows if row.problem or row.units < 0}
+    for row in unusable.values():
+        problem = row.problem or f"has negative stock ({row.units})"
+        cli.echo(f"{row.location}: skipped, because {decode_id(row.sku)} {problem}; count it")
+    rows = [row for row in rows if (row.warehouse, row.sku) not in unusable]
     stock.require_rows(rows, table.path)
-    merged = merge_rows(rows)
-    if len(merged) < len(rows):
-        cli.echo(f"{len(rows) - len(merged)} row(s) repeat a SKU, so their quantities were added to its first row")
-    return merged, bool(negative)
+    if sums := describe_sums(rows):
+        cli.echo(sums)
+    return merge_rows(rows), bool(unusable)
 
 
 def _result(sku: "CountedSku") -> "CommandResult":

@@ -41,3 +41,15 @@ Order - Number,Carrier - Name,Shipment - Tracking Number,Date - Label Create Dat
 "V-2","Österreichische Post","1000000000000000000002","10/13/2026 3:09:41 PM","False"
 "V-3","USPS","9400100000000000000003","10/13/2026 3:11:02 PM","True"
 """
+WOOCOMMERCE_GERMAN = """\
+ID,Typ,Artikelnummer,Name,Vorrätig?,Lager
+11,simple,CUP,"Blaue Tasse",1,12
+12,variable,SHIRT,Hemd,1,9
+13,variation,SHIRT-M,"Hemd - M",1,4
+14,variation,SHIRT-L,"Hemd - L",1,parent
+"""
+SHOPIFY_PRODUCTS = """\
+Handle,Title,Type,Option1 Name,Option1 Value,Variant SKU,Variant Inventory Qty,Variant Price,Image Position
+cup,Cup,,Color,Blue,CUP,4,9.90,1
+cup,,,,,,,,2
+"""

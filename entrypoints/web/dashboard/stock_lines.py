@@ -21,7 +21,7 @@ from orderwright.application.stock.commands import ReceiveStock, similar_deliver
 from orderwright.application.stock.count_batches import CountedSku, CountRun
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.stock.stock_csv import StockTable, merge_rows, pasted_table
+from orderwright.application.stock.stock_csv import ColumnNames, StockTable, describe_sums, merge_rows, pasted_table
 from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
@@ -51,6 +51,7 @@ class Line:
     sku: str
     units: int
     state: State = State.PENDING
+    has_units: bool = True
     on_hand: int = 0
     change: int = 0
     unknown: str = ""
@@ -132,24 +133,30 @@ class StockLines:
         return text
 
     def _read(self, text: str) -> None:
-        """Make one line per SKU, and skip those that cannot be booked. As in the CLI, a negative row skips its SKU."""
+        """Make one line per SKU, and skip those that cannot be booked. As in the CLI, an unusable row skips its SKU."""
         form = self.context.request.form
         warehouse = form.get("warehouse", "")
-        table: CountFile | StockTable = StockTable(pasted_table(text), "quantity", warehouse=warehouse)
+        names = ColumnNames(form.get("sku_column", "").strip(), form.get("quantity_column", "").strip())
+        file = pasted_table(text, has_header=any(names))
+        table: CountFile | StockTable = StockTable(file, "quantity", warehouse=warehouse, names=names)
         if self.is_count:
-            table = CountFile(path=table.path, warehouse=warehouse)
+            table = CountFile(path=file, warehouse=warehouse, names=names)
         rows = list(table)
         merged = merge_rows(rows)
         if not rows:
             raise CommandRefused("no line has a SKU and a quantity")
         self.warnings += table.warnings
-        if len(merged) < len(rows):
-            self.warnings.append("the quantities of lines with the same SKU were added up")
+        problems = {row.sku: row.problem for row in rows if row.problem}
+        if sums := describe_sums(row for row in rows if row.sku not in problems):
+            self.warnings.append(sums)
         negative = {row.sku for row in rows if row.units < 0}
         unknown = self.context.runtime.queries.products.unknown([decode_id(row.sku) for row in merged])
         for row in merged:
             line = Line(decode_id(row.sku), row.units, unknown=unknown.get(decode_id(row.sku), ""))
-            if row.sku in negative:
+            if row.sku in problems:
+                line.note = f"this SKU {problems[row.sku]}"
+                line.has_units = False
+            elif row.sku in negative:
                 line.note = "a quantity is negative"
             elif not row.units and not self.is_count:
                 line.note = "the quantity is 0"

@@ -16,7 +16,7 @@ from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import REASON, StockTable
+from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockTable
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
@@ -54,6 +54,10 @@ PARSERS: dict[str, tuple[Read, str]] = {
     "shopify-locations": (counts("Workshop"), stock_exports.SHOPIFY_LOCATIONS),
     "shopify-available": (counts("Workshop"), stock_exports.SHOPIFY_AVAILABLE),
     "woocommerce": (counts(), stock_exports.WOOCOMMERCE),
+    "woocommerce-translated": (
+        lambda path: list(CountFile(path=path, warehouse="MAIN", names=ColumnNames("Artikelnummer", "Lager"))),
+        stock_exports.WOOCOMMERCE_GERMAN,
+    ),
     "odoo": (counts("WH/Stock"), stock_exports.ODOO),
     "shipstation": (read_shipments, stock_exports.SHIPSTATION),
     "bundles": (read_bundles, "bundle,component,quantity\nSET,CUP,2\nSET,POT,1\n"),

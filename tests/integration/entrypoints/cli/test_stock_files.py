@@ -99,3 +99,28 @@ def test_a_transfer_file_with_a_refused_row_moves_nothing(stock):
         {"A": 49, "B": 48, "C": 0},
         {"A": 1, "B": 2, "C": 50},
     )
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ("sku,qty\nA,40\nB,\nB,45\n", "line 3: skipped, because B has no quantity"),
+        ("Handle,SKU,On hand\na,A,40\nb,B,45\nb-1,B,45\n", "line 4: skipped, because B is in several rows"),
+    ],
+)
+def test_a_count_names_and_skips_a_sku_whose_quantity_is_unclear(stock, text, problem):
+    assert problem in stock("count MAIN --key k", text, code=4)
+    assert levels(stock) == {"A": 40, "B": 50, "C": 50}
+
+
+def test_every_stock_file_can_name_its_columns(stock):
+    options = "--sku-column Artikel --quantity-column Menge"
+    text = "Artikel;Menge;qty\nA;{};1\n"
+    assert "--sku-column" in stock("receive MAIN --delivery d", text.format(9), code=3)
+    stock(f"count MAIN --key k {options}", text.format(40))
+    stock(f"receive MAIN --delivery d {options}", text.format(9))
+    stock(f"adjust MAIN --key a --reason broken {options}", text.format(-2))
+    stock(f"transfer MAIN LEEDS --delivery t {options}", text.format(5))
+    stock(f"expect MAIN --delivery e --date {YEAR}-03-01 {options}", text.format(7))
+    assert (levels(stock)["A"], levels(stock, "incoming")["A"]) == (42, 7)
+    assert "need --file" in stock(f"count MAIN A 1 {options}", code=2)

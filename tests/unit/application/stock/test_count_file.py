@@ -4,9 +4,21 @@ import pytest
 
 from orderwright.application.reconcile.stock import read_count
 from orderwright.application.stock.count_file import CountFile
+from orderwright.application.stock.stock_csv import ColumnNames
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from tests.kit.stock_exports import ODOO, SHOPIFY, SHOPIFY_AVAILABLE, SHOPIFY_LOCATIONS, WOOCOMMERCE
+from tests.kit.stock_exports import (
+    ODOO,
+    SHOPIFY,
+    SHOPIFY_AVAILABLE,
+    SHOPIFY_LOCATIONS,
+    SHOPIFY_PRODUCTS,
+    WOOCOMMERCE,
+    WOOCOMMERCE_GERMAN,
+)
+
+GERMAN = ColumnNames("Artikelnummer", "Lager")
+REPEATED = "is in several rows that may show the same goods"
 
 
 @pytest.fixture
@@ -14,7 +26,7 @@ def read(tmp_path):
     def read(text, warehouse="MAIN", **options):
         (tmp_path / "f.csv").write_text(text)
         file = CountFile(path=tmp_path / "f.csv", warehouse=warehouse, **options)
-        rows = [f"{row.warehouse} {decode_id(row.sku)} {row.units}" for row in file]
+        rows = [f"{row.warehouse} {decode_id(row.sku)} {row.problem or row.units}" for row in file]
         return rows, [warning.removeprefix(f"{file.path} ") for warning in file.warnings]
 
     return read
@@ -81,6 +93,15 @@ def test_an_export_gives_the_stock_of_the_chosen_locations(read, text, options, 
         ("sku,quantity\nCUP,1\n", {"reserved": {}}, "only for exports that omit"),
         ("sku,location,quantity\nCUP,A,1\n", {"locations": ["A"]}, "only in an export"),
         (WOOCOMMERCE.replace(",12,2", ",1.5,2"), {}, "line 2: the quantity must be a whole number"),
+        (SHOPIFY_PRODUCTS, {}, "product export.*export the inventory"),
+        ("Title,URL handle,SKU,Inventory quantity\nCup,cup,CUP,4\n", {}, "export the inventory"),
+        (WOOCOMMERCE_GERMAN, {}, "name other headers with --sku-column"),
+        (WOOCOMMERCE_GERMAN, {"reserved": {}}, "name other headers with --sku-column"),
+        (WOOCOMMERCE_GERMAN, {"names": ColumnNames("Artikelnummer", "Bestand"), "reserved": {}}, "lacks Bestand"),
+        (WOOCOMMERCE_GERMAN, {"names": ColumnNames("Artikelnummer", "Vorrätig?")}, "is a flag"),
+        (SHOPIFY, {"names": ColumnNames("SKU", "On hand (current)"), "reserved": {}}, "remove it"),
+        ("sku,qty\n101,1\n", {"names": ColumnNames(quantity="SKU")}, "different columns"),
+        ("sku,qty\nCUP,1\nPOT;2\n", {}, "line 3: quantity must be a whole number"),
         ('SKU,"In stock?"\nCUP,1\nPOT,0\n', {}, "'In stock\\?' is a flag"),
         ("ID,SKU,Name,in_stock\n11,CUP,Blue cup,1\n", {}, "'in_stock' is a flag"),
     ],
@@ -109,3 +130,54 @@ def test_reconciliation_reads_no_flag_as_a_count(tmp_path):
     (tmp_path / "f.csv").write_text("warehouse,sku,In stock?\nMAIN,CUP,1\n")
     with pytest.raises(CommandRefused, match="is a flag"):
         read_count(tmp_path / "f.csv")
+
+
+def test_a_translated_woocommerce_export_is_read_like_an_english_one(read):
+    rows, warnings = read(WOOCOMMERCE_GERMAN, names=GERMAN)
+    assert rows == ["MAIN CUP 12", "MAIN SHIRT-M 4"]
+    assert warnings == [
+        "warning: the export omits the units of open orders; --add-reserved SHOP adds them",
+        "line 3: skipped, because SHIRT is a parent product",
+        "line 5: skipped, because SHIRT-L has no quantity of its own",
+    ]
+    assert read(WOOCOMMERCE_GERMAN, names=GERMAN, reserved={"CUP": 2})[0] == ["MAIN CUP 14", "MAIN SHIRT-M 4"]
+    renamed = WOOCOMMERCE_GERMAN.replace("Artikelnummer", "sku").replace("Lager", "on_hand")
+    assert read(renamed, reserved={"CUP": 2})[0] == ["MAIN CUP 14", "MAIN SHIRT-M 4"]
+
+
+def test_a_column_that_staff_added_to_an_export_is_a_count_of_the_shelves(read):
+    text = "ID,Type,SKU,Stock,Shelf\n11,simple,CUP,12,14\n"
+    assert read(text, names=ColumnNames(quantity="Shelf")) == (["MAIN CUP 14"], [])
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "rows"),
+    [
+        ("Item Number,Qty 1,Qty 2\n101,12,3\n", {"names": ColumnNames(quantity="qty 2")}, ["MAIN 101 3"]),
+        ("sku,Nr,qty,Ist\nOLD,CUP,9,4\n", {"names": ColumnNames("Nr", "Ist")}, ["MAIN CUP 4"]),
+        ("Artikelnummer,Lager\nCUP,4\nSHIRT,\n", {"names": GERMAN, "reserved": {"CUP": 2}}, ["MAIN CUP 6"]),
+        (SHOPIFY_AVAILABLE, {"names": ColumnNames(quantity="Stall")}, ["MAIN CUP 3"]),
+        (
+            SHOPIFY_LOCATIONS,
+            {"names": ColumnNames(quantity="Available"), "locations": ["Workshop"], "reserved": {"CUP": 2}},
+            ["MAIN CUP 12"],
+        ),
+        (
+            SHOPIFY_PRODUCTS,
+            {"names": ColumnNames(quantity="Variant Inventory Qty"), "reserved": {"CUP": 1}},
+            ["MAIN CUP 5"],
+        ),
+    ],
+    ids=lambda value: value[:20] if isinstance(value, str) else None,
+)
+def test_named_columns_replace_the_usual_ones(read, text, options, rows):
+    assert read(text, **options)[0] == rows
+
+
+def test_a_sku_that_repeats_at_one_location_of_a_shop_has_no_usable_quantity(read):
+    text = f"{SHOPIFY_LOCATIONS}cup-1,Blue cup,CUP,Stall,0,0,0,3,3\n"
+    assert read(text, locations=["Stall"])[0] == [f"MAIN CUP {REPEATED}"] * 2
+    assert read(text, locations=["Workshop"])[0] == ["MAIN CUP 12"]
+    rows, warnings = read(f"{WOOCOMMERCE_GERMAN}15,simple,CUP,Tasse,1,12\n", names=GERMAN, reserved={"CUP": 2})
+    assert rows == [f"MAIN CUP {REPEATED}", "MAIN SHIRT-M 4", f"MAIN CUP {REPEATED}"]
+    assert "added" not in " ".join(warnings)

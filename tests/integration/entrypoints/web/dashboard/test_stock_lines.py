@@ -243,3 +243,25 @@ def test_a_whole_transfer_is_received_from_the_incoming_list(shop, database, sta
     lines = form.text.partition("<textarea")[2].partition(">\n")[2].partition("</textarea>")[0]
     staff.follow(staff.confirm(staff.confirm(form, lines=lines)))
     assert (shop.stock("cup", "south").on_hand, shop.stock("pot", "south").on_hand) == (5, 1)
+
+
+def test_an_upload_with_other_headers_is_read_once_they_are_named(shop, staff):
+    file = b"Artikel;Name;Menge\ncup;Tasse;4\n"
+    assert "enter your own headers" in text(review(staff, "receive", file, delivery="D1"))
+    preview = review(staff, "receive", file, delivery="D1", sku_column="Artikel", quantity_column="Menge")
+    staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (54, 10)
+
+
+@pytest.mark.parametrize(
+    ("lines", "note"),
+    [
+        (b"sku,qty\ncup,48\npot,\n", "This SKU has no quantity"),
+        (b"Handle,SKU,On hand\na,cup,48\nb,pot,9\nc,pot,9\n", "This SKU is in several rows"),
+    ],
+)
+def test_a_count_names_and_skips_a_sku_whose_quantity_is_unclear(shop, staff, lines, note):
+    preview = review(staff, "count", lines, packed_included="yes")
+    assert f"pot {note}" in text(preview)
+    assert "Skipped: pot." in staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (48, 10)
