@@ -13,6 +13,7 @@ from typing import Literal
 
 from orderwright.application.payments.payment_link import payment_link
 from orderwright.domain.bundles import rest_of_bundles
+from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.prices import Totals, kept_units, priced_items, totals
@@ -211,7 +212,7 @@ def _parcel(parcel: Fulfillment, contents: list[Item], tracking_url: Callable[[s
         status=parcel.undelivered or ("delivered" if is_delivered else "shipped"),
         items=contents,
         at=None if parcel.undelivered else parcel.delivered_at if is_delivered else parcel.left_at,
-        carrier="" if parcel.carrier == MANUAL else parcel.carrier,
+        carrier="" if parcel.carrier == MANUAL else common_carrier_name(parcel.carrier),
         tracking=tracking,
         tracking_url=url if url.startswith(("https://", "http://")) else "",
     )

@@ -22,6 +22,7 @@ from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
 from orderwright.domain import errors
+from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import split_quote
 
@@ -148,7 +149,8 @@ class OrderQueue:
         if parcel.tracking:
             link = parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking)
         notify = self.notifies and not parcel.is_pickup  # the customer already has the goods
-        self.calls.api.report(order, replace(parcel, tracking_url=link), notify=notify)
+        shown = replace(parcel, carrier=common_carrier_name(parcel.carrier), tracking_url=link)
+        self.calls.api.report(order, shown, notify=notify)
 
     def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
         if not (outcome.order and outcome.complete):

@@ -11,6 +11,7 @@ from datetime import datetime
 from babel import Locale
 
 from orderwright.application.queries.locale_formatting import amount, format_deadline
+from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.domain.process.orders.notifications import list_lines
@@ -97,8 +98,9 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
     if facts.get("deadline"):
         values["deadline"] = format_deadline(datetime.fromisoformat(facts["deadline"]), locale_)
     if "tracking" in facts:
-        carrier = values.setdefault("carrier", "")
-        values["tracking_url"] = links.url_for(str(carrier), facts["tracking"]) or values.get("tracking_url", "")
+        carrier = one_line(facts.get("carrier", ""))
+        values["carrier"] = common_carrier_name(carrier)
+        values["tracking_url"] = links.url_for(carrier, facts["tracking"]) or values.get("tracking_url", "")
     if "warehouse" in facts:
         values.setdefault("return_address", "")
     if "lines" in facts:

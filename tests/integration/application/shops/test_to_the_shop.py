@@ -34,6 +34,16 @@ def test_each_parcel_is_reported_with_its_lines_and_one_side_sends_the_emails(co
     assert shop.problems() == ["The shop lacks the corrected tracking number 1Z999 of parcel 1"]
 
 
+def test_the_shop_gets_the_common_name_of_the_carrier_and_programs_keep_the_stored_one(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 1})
+    shop.ship(order, tracking="7700", carrier="FedExDefault")
+    shop.settle()
+    [shipment] = shop.connector.calls.api.read([order])[order].shipments
+    assert (shipment.carrier, shipment.tracking, shop.problems()) == ("FedEx", "7700", [])
+    assert shop.pipeline.client.get_order(shop.id(order)).parcels[0].carrier == "FedExDefault"
+
+
 @pytest.mark.parametrize("fault", ["drop_request", "drop_reply", "delay", "refuse"])
 def test_a_report_without_a_reply_is_repeated_only_if_the_shop_cannot_execute_it_anymore(connect, fault):
     shop = connect(settings=STAFF)

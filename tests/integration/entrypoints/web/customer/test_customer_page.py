@@ -97,6 +97,12 @@ def test_a_swap_by_sku_shows_the_remembered_name_as_text(site):
     assert name in visitor.get()
 
 
+def test_a_parcel_shows_the_common_name_of_its_carrier(site):
+    visitor = site.submit("A-1")
+    site.do(c.ShipParcel("A-1", parcel=1, tracking="7700", carrier="FedExDefault", correct=True))
+    assert "FedEx 7700" in visitor.get()
+
+
 def test_a_declined_order_shows_the_amount_due_the_deadline_and_the_link_until_it_is_paid(site):
     site.pipeline.configure_services(soft_decline_share=1)
     site.submit("A&1/ü", settled=[{"by": "Gift card", "amount": 500}])
