@@ -7,7 +7,7 @@ text with `PLACEHOLDER`, and records it as the note of a `ServiceMessageReceived
 
 import re
 
-from orderwright.domain.outside import Refused
+from orderwright.domain.outside import Pending, Refused
 
 PLACEHOLDER = "[encrypted note]"
 _CODE = re.compile(r"[A-Za-z0-9_.-]{0,64}")
@@ -17,6 +17,12 @@ _CLOSE = "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
 
 class ExplainedRefusal(Refused, frozen=True, kw_only=True):
     """A rejection whose `code` is a sentence by a built-in adapter. Any text of the service in it is quoted."""
+
+
+class ExplainedPending(Pending, frozen=True, kw_only=True):
+    """A wait whose `reason` is a sentence by a built-in adapter, for the order's status. A service's text is quoted."""
+
+    reason: str
 
 
 def is_code(text: str) -> bool:

@@ -4,7 +4,8 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped
+from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped, Observation
+from orderwright.application.ports.shipping_labels import RateSurvey
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.shipping import ParcelItem
@@ -114,16 +115,20 @@ def _check_unknown_parcel(runner: CheckRunner) -> None:
     raise CheckFailed("an error, because the tracking number does not exist", status)
 
 
-def allowed_rates_check(unmatched_rates: Callable[[outside.BuyLabel], tuple[list[str], list[str]]]) -> Check:
+def allowed_rates_check(survey_rates: Callable[[outside.BuyLabel], RateSurvey]) -> Check:
     """Build the check for a carrier that chooses among allowed rates.
 
     An unmatched entry does not fail the check, because its service may exist only on other routes.
     """
 
-    def run(runner: CheckRunner) -> None:
-        unmatched, offered = unmatched_rates(_label_request(runner))
-        if unmatched:
-            raise CheckSkipped(f"the test parcel got no rate for {', '.join(unmatched)}; offered: {', '.join(offered)}")
+    def run(runner: CheckRunner) -> Observation | None:
+        survey = survey_rates(_label_request(runner))
+        report = f"offered: {', '.join(survey.offered)}"
+        if survey.messages:
+            report += f"; carriers' messages: {survey.messages}"
+        if survey.unmatched:
+            raise CheckSkipped(f"the test parcel got no rate for {', '.join(survey.unmatched)}; {report}")
+        return Observation(report) if survey.offered else None
 
     return Check("Each allowed carrier or service matches a rate", run)
 

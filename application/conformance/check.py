@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.outside_text import ExplainedPending, ExplainedRefusal
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money, Units
 
@@ -40,6 +41,8 @@ _RESULTS: dict[type[Struct], str] = {
     outside.CustomerNotified: "sent",
     outside.Refused: "refused",
     outside.Pending: "pending",
+    ExplainedRefusal: "refused",
+    ExplainedPending: "pending",
 }
 
 

@@ -37,6 +37,7 @@ class Checks:
     verify_all: bool
     simulated_services: Check
     required_settings: Check
+    recommended_settings: Check
     gateway: Check
     services: Mapping[str, Check]
     """Whether each service responds and accepts the credentials, by service name."""
@@ -102,6 +103,7 @@ def _examine_services(checks: Checks, run: RunCheck) -> Iterator[Finding]:
     if _has_failed("simulated services", simulation):  # no process may connect to a live provider
         return
     yield from run("required settings", checks.required_settings)
+    yield from run("recommended settings", checks.recommended_settings)
     yield from run("gateway", checks.gateway)
     for name, check in checks.services.items():
         findings = run(f"{name} service", check)

@@ -41,6 +41,10 @@ def required_settings(missing: Sequence[str]) -> Iterator[Finding]:
         yield Finding.warn("required settings", f"missing: {'; '.join(missing)}", fix=fix)
 
 
+def recommended_setting(name: str, *, risk: str, choices: str) -> Finding:
+    return Finding.warn("recommended settings", risk, fix=f"set `{name}` to {choices}")
+
+
 def gateway(health: GatewayProbe, url: str | None) -> Iterator[Finding]:
     """Check `gateway_url`, if a service uses it."""
     if health.gateway_services:

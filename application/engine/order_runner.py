@@ -54,6 +54,7 @@ class Wait:
     """The attempt succeeded, but the job must run again later, for example because its parcel is still in transit."""
 
     due_in: timedelta
+    reason: str = ""
 
 
 class Status(Enum):
@@ -207,7 +208,7 @@ class _OrderRunner:
         if result.failed:
             return self._give_up(job, GiveUp(reason=result.failed))
         if result.request is None:
-            return Status.COMPLETED if result.again_after is None else Wait(result.again_after)
+            return Status.COMPLETED if result.again_after is None else Wait(result.again_after, result.wait_reason)
         return Call(
             job=job,
             request=result.request,
@@ -335,9 +336,9 @@ def _disposition(job: Job, outcome: JobOutcome, required: Collection[JobKey]) ->
             return failure_disposition(outcome, job)
         case Call() if job.key in required:
             return JobDisposition(key=job.key, epoch=job.epoch, state="running")
-        case Wait(due_in=due_in) if job.key in required:
+        case Wait(due_in=due_in, reason=reason) if job.key in required:
             # "answered" is the SQL functions' word for a job that waits with its attempt count reset.
-            return JobDisposition(key=job.key, epoch=job.epoch, state="answered", due_in=due_in)
+            return JobDisposition(key=job.key, epoch=job.epoch, state="answered", due_in=due_in, error=reason)
         case _:
             return JobDisposition(key=job.key, epoch=job.epoch, state="done")
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.domain import errors, outside
-from orderwright.domain.outside_text import PLACEHOLDER, ExplainedRefusal, is_code, split_quote
+from orderwright.domain.outside_text import PLACEHOLDER, ExplainedPending, ExplainedRefusal, is_code, split_quote
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.jobs import JobKey
 
@@ -41,6 +41,10 @@ def _clean_answer(answer: outside.Answer, texts: list[str]) -> outside.Answer:  
             return replace(answer, code=_code(answer.code, texts))
         case outside.Refused():
             return outside.Refused(code=_refusal_code(answer, texts))
+        case ExplainedPending():
+            reason, quoted = split_quote(answer.reason)
+            texts.append(quoted)
+            return replace(answer, reason=reason)
         case outside.CustomStepResult(reason=reason) if reason:
             texts.append(reason)
             return replace(answer, reason=PLACEHOLDER)

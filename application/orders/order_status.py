@@ -18,6 +18,7 @@ from orderwright.application.queries.display_formatting import (
 )
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.outside import LABEL_UNAVAILABLE
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.jobs import JobRow, Step
@@ -258,18 +259,26 @@ def _waiting(
     if order.outcome is None and is_tracking and has_only_deadlines:
         return BlockingReason("moves", f"In transit: parcel {', '.join(map(str, _in_transit(order)))}.")
     if scheduled:
-        job = scheduled[0]
-        message = f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for"
-        if release_date(view) and view.order.backorders:
-            message = f"This paid preorder reserves its units, which stock levels count as backordered. {message}"
-        tone = "waits" if job.last_error else "moves"
-        return BlockingReason(tone, message, _last_error(job), job.due_at, for_staff=in_words(message))
+        return _scheduled(view, scheduled[0])
     if order.outcome is not None:
         return _closed(order.outcome, order.parcel_details)
     message = "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit."
     return BlockingReason(
         "stuck", message, for_staff="Processing has stopped. Ask an administrator to check this order."
     )
+
+
+def _scheduled(view: OrderView, job: JobRow) -> BlockingReason:
+    """Describe a job that is due later."""
+    error = _last_error(job)
+    if error.startswith(LABEL_UNAVAILABLE):
+        reason = error.removeprefix(LABEL_UNAVAILABLE).rstrip(".")
+        return BlockingReason("waits", f"The label is {reason}. The next attempt is planned for", at=job.due_at)
+    message = f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for"
+    if release_date(view) and view.order.backorders:
+        message = f"This paid preorder reserves its units, which stock levels count as backordered. {message}"
+    tone = "waits" if error else "moves"
+    return BlockingReason(tone, message, error, job.due_at, for_staff=in_words(message))
 
 
 def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:

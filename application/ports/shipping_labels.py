@@ -3,7 +3,7 @@
 The files and IDs are stored outside the event log. Their lookup key is the idempotency key of the label purchase.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from orderwright.domain.outside import LabelBought
@@ -37,6 +37,17 @@ class LabelFiles(Protocol):
 def form_key(label_key: str, number: int) -> str:
     """Return the key in `LabelFiles` of a label's paper customs form. Numbers start at 1 and have no gaps."""
     return f"{label_key}:form:{number}"
+
+
+class RateSurvey(NamedTuple):
+    """The rates for a test parcel, as `services check` reports them.
+
+    `unmatched` lists the allowed carriers and services without a rate. `messages` gives the carriers' reasons.
+    """
+
+    offered: Sequence[str] = ()
+    unmatched: Sequence[str] = ()
+    messages: str = ""
 
 
 class CarrierShipments(Protocol):

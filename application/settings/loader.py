@@ -170,11 +170,21 @@ def _parse_collections(layer: dict[str, Any], origin: str) -> None:
     for name in _LISTS:
         if isinstance(items := layer.get(name), str):
             layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
+    if isinstance(size := layer.get("parcel_size_cm"), str) and not size.lstrip().startswith(("[", "null")):
+        layer["parcel_size_cm"] = _parse_size(origin, size)
     _parse_json_values(layer, origin)
     if isinstance(rules := layer.get("retries"), str):
         layer["retries"] = _parse_retries(rules)
     if isinstance(urls := layer.get("tracking_urls"), str):
         layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+
+
+def _parse_size(origin: str, text: str) -> list[float]:
+    """Parse a size such as `30x20x10`, `30 20 10 cm` or `30, 20, 10`."""
+    sides = re.split(r"[\sx*,\N{MULTIPLICATION SIGN}]+", text.lower().strip().removesuffix("cm").strip())
+    if len(sides) != 3 or not all(re.fullmatch(r"[0-9]+(\.[0-9]+)?", side) for side in sides):
+        raise Misconfigured(f"parcel_size_cm ({origin}): write three numbers in centimeters, such as 30x20x10")
+    return [float(side) for side in sides]
 
 
 def _parse_json_values(layer: dict[str, Any], origin: str) -> None:

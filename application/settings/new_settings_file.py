@@ -74,4 +74,4 @@ def _inline(value: object) -> str:
         return f"[{', '.join(map(_inline, value))}]"
     if isinstance(value, dict):
         return f"{{{', '.join(f'{name} = {_inline(item)}' for name, item in value.items())}}}"
-    return json.dumps(value if isinstance(value, bool) else str(value), ensure_ascii=False)
+    return json.dumps(value if isinstance(value, bool | int | float) else str(value), ensure_ascii=False)

@@ -373,7 +373,7 @@ class Settings(BaseModel):
         "currency and the value of the goods",
     )
     easypost_rate_wait_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
-        3600.0, description="how long a label without an acceptable rate waits for carriers that failed to quote"
+        3600.0, description="how long a label without an acceptable rate waits for a carrier that may still quote"
     )
     easypost_label_size: Annotated[str, Field(pattern=r"^([0-9.]{1,5}[xX][0-9.]{1,5})?$")] = Field(
         "4x6", description="size of outbound labels in inches; empty for the carrier's default"

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime as Runtime
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind as stop_left_behind
     from orderwright.infrastructure.gateways.missing_settings import missing_settings as missing_settings
+    from orderwright.infrastructure.gateways.missing_settings import recommended_settings as recommended_settings
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.messaging.admin import broker_definitions as broker_definitions
     from orderwright.infrastructure.outbox import writer as outbox_writer
@@ -31,6 +32,7 @@ _LOCATIONS = {
     "migration_sql": "infrastructure.postgres.migration_files:migration_sql",
     "missing_settings": "infrastructure.gateways.missing_settings:missing_settings",
     "outbox_writer": "infrastructure.outbox.writer:",
+    "recommended_settings": "infrastructure.gateways.missing_settings:recommended_settings",
     "service_protocol": "infrastructure.gateways.openapi:document",
     "stop_left_behind": "infrastructure.embedded.shared_server:stop_left_behind",
 }

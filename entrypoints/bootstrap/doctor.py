@@ -33,6 +33,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.missing_settings import recommended_settings
 from orderwright.infrastructure.messaging.admin import STEP_QUEUES
 from orderwright.infrastructure.postgres.backup_status import read_backup_status
 
@@ -55,6 +56,10 @@ def health_checks(
         verify_all=verify_all,
         simulated_services=lambda: [installation.simulated_services(runtime.gateway.simulated_services())],
         required_settings=lambda: installation.required_settings(runtime.gateway.missing_settings()),
+        recommended_settings=lambda: [
+            installation.recommended_setting(setting.name, risk=setting.risk, choices=setting.choices)
+            for setting in recommended_settings(settings)
+        ],
         gateway=lambda: installation.gateway(runtime.gateway, settings.gateway_url),
         services={name: _service(check) for name, check in runtime.gateway.service_checks(permissions=False).items()},
         permissions={

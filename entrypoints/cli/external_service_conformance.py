@@ -125,8 +125,8 @@ def check(  # noqa: PLR0913 - one parameter per option
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )
-        if name == "carrier" and hasattr(gateway.carrier, "unmatched_rates"):
-            checks.append(allowed_rates_check(gateway.unmatched_rates))
+        if name == "carrier" and hasattr(gateway.carrier, "survey_rates"):
+            checks.append(allowed_rates_check(gateway.survey_rates))
         results, printed = tee(run_checks(checks, runner))  # each result is printed as soon as its check ends
         if cli.output_format == "table":
             _print_results(results)

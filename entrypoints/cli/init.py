@@ -39,6 +39,8 @@ DESCRIPTIONS = {
     "customer_url": "public URL of the customer's page, such as https://orders.shop.example",
     "time_zone": "the shop's time zone, such as America/New_York",
     "ship_from": "sender address on labels by warehouse, as JSON",
+    "parcel_size_cm": "length, width and height of your usual box in centimeters, such as 30x20x10",
+    "easypost_express_rates": "EasyPost's services for express orders, such as USPS:Express,UPSDAP:2ndDayAir",
 }
 OPTIONS = {
     name: setting(f"--{name.replace('_', '-')}", str, description, f"ORDERWRIGHT_{name.upper()}")
@@ -101,6 +103,7 @@ def init(
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)
+        values |= _ask_for_recommended(cli, values)
     values = _check(values)
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")
@@ -165,6 +168,21 @@ def _ask_until_valid(cli: Cli, values: Values, name: str) -> Values:
             cli.echo(str(error).replace(" (flag)", ""))
         else:
             return values | {key: answer for key, answer in answers.items() if answer}
+
+
+def _ask_for_recommended(cli: Cli, values: Values) -> Values:
+    """Return the answers for the optional settings that the chosen providers recommend."""
+    from orderwright.entrypoints.bootstrap import recommended_settings
+
+    answers: Values = {}
+    for recommended in recommended_settings(_validate(values)):
+        name = recommended.name
+        while name not in values | answers and (answer := _ask(name, recommended.choices, "")):
+            try:
+                answers |= _validate(values | {name: answer}).model_dump(mode="json", include={name})
+            except Misconfigured as error:
+                cli.echo(str(error).replace(" (flag)", ""))
+    return answers
 
 
 def _ask(name: str, description: str, default: str | None) -> str | None:

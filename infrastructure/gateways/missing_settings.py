@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.infrastructure.gateways import providers
-from orderwright.infrastructure.gateways.provider import MissingSetting
+from orderwright.infrastructure.gateways.provider import MissingSetting, RecommendedSetting
 
 _CUSTOM = "an https:// URL or package.module:factory"
 _BUILT_IN_CHOICES = {
@@ -33,3 +33,10 @@ def missing_settings(settings: Settings) -> Iterator[MissingSetting]:
             yield MissingSetting(
                 f"shops.{name}", "key and secret; see docs/how-to/connect-a-shop.md", stops_worker=False
             )
+
+
+def recommended_settings(settings: Settings) -> Iterator[RecommendedSetting]:
+    """Yield each optional setting that a selected provider still recommends."""
+    for provider in providers.PROVIDERS:
+        if provider.is_selected(settings):
+            yield from provider.recommended(settings)

@@ -63,6 +63,14 @@ class MissingSetting(Struct, frozen=True):
     stops_worker: bool = True
 
 
+class RecommendedSetting(Struct, frozen=True, kw_only=True):
+    """An optional setting whose current value has a `risk`. `init` asks for it, and `doctor` warns about it."""
+
+    name: str
+    choices: str
+    risk: str
+
+
 class PaymentFeatures(Struct, frozen=True, kw_only=True):
     """What every process knows about the payment service from the settings. The defaults describe a custom one.
 
@@ -104,6 +112,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     - `webhook_secret_setting`: the name of the setting that enables `webhooks`.
     - `webhook_reader`: is built even if the provider is not selected, because the inbox may still hold its webhooks.
     - `missing`: yields the settings that the provider requires and that have no value.
+    - `recommended`: yields the optional settings that the shop should still set.
     - `initial_settings`: what `orderwright init` writes where new installations need another default.
     - `is_live`: whether the settings hold a key that spends real money. It makes no request.
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
@@ -120,6 +129,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     is_url_scheme: bool = False
     may_share_adapter: bool = False
     missing: Callable[[Settings], Iterable[MissingSetting]] = lambda _settings: ()
+    recommended: Callable[[Settings], Iterable[RecommendedSetting]] = lambda _settings: ()
     initial_settings: Mapping[str, object] = {}
     is_live: Callable[[Settings], bool] = lambda _settings: False
     is_simulated: Callable[[Settings], bool] = lambda _settings: False

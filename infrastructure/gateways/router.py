@@ -13,6 +13,7 @@ from functools import partial
 from inspect import signature
 from typing import Any, assert_never
 
+from orderwright.application.ports.shipping_labels import RateSurvey
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, Poison
 from orderwright.infrastructure.gateways.checkout_payments import CheckoutPayments
@@ -120,12 +121,12 @@ class GatewayRouter:
             result = self._warehouse(request.service_name).inquire(request)
         return _check_response_type(request, result)
 
-    def unmatched_rates(self, request: outside.BuyLabel) -> tuple[list[str], list[str]]:
-        """Return the allowed rates that the carrier does not offer for the parcel, and those that it offers."""
-        if (unmatched := getattr(self.carrier, "unmatched_rates", None)) is None:
-            return [], []
+    def survey_rates(self, request: outside.BuyLabel) -> RateSurvey:
+        """Rate a parcel without buying. The result is empty if the carrier does not choose among rates."""
+        if (survey := getattr(self.carrier, "survey_rates", None)) is None:
+            return RateSurvey()
         completed = self.label_defaults(request) if self.label_defaults else request
-        result: tuple[list[str], list[str]] = unmatched(completed)
+        result: RateSurvey = survey(completed)
         return result
 
     def _call(self, request: outside.Request) -> outside.Answer:  # noqa: C901, PLR0911, PLR0912 - one case per request

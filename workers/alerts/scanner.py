@@ -26,6 +26,7 @@ WARNINGS_WITHOUT_ALERT = frozenset(
         "master key",
         "personal data",
         "pooler",
+        "recommended settings",
         "table access",
         # A separate alerts process need not have the workers' services:
         "gateway",

@@ -166,7 +166,7 @@ class StepResult(Struct, frozen=True, kw_only=True):
     - `inquire`: the request may have been sent before, so look up its status first.
     - `may_resend`: if false, only look up the status. The key may have expired, so resending could duplicate the
       operation. The same applies if the lookup takes longer than `resend_within`.
-    - `again_after`: run the step again after this delay.
+    - `again_after`: run the step again after this delay. The order's status shows `wait_reason` until then.
     - `failed`: append the changes, then dead-letter the job with this reason.
     - `wakes`: other orders whose `allocate` job must run now, although the changes free no stock.
     """
@@ -177,6 +177,7 @@ class StepResult(Struct, frozen=True, kw_only=True):
     may_resend: bool = True
     resend_within: timedelta | None = None
     again_after: timedelta | None = None
+    wait_reason: str = ""
     failed: str = ""
     wakes: tuple[str, ...] = ()
 

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from orderwright.domain import outside
+from orderwright.domain.outside_text import ExplainedPending
 from orderwright.domain.payment import RecordUnknown
 from orderwright.domain.process.core.context import Context, StepResult, StockBook, on_payment
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
@@ -49,7 +50,9 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
         response = edit_steps.stop_waiting(view, job.key, response, context)  # an overdue checkout counts as declined
     # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
     if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
-        return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
+        delay = min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
+        reason = response.reason if isinstance(response, ExplainedPending) else ""
+        return StepResult(again_after=delay, wait_reason=reason)
     return handler(view, job.key, response, context)
 
 

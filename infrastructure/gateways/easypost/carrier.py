@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlencode
 
-from orderwright.application.ports.shipping_labels import CarrierShipments
+from orderwright.application.ports.shipping_labels import CarrierShipments, RateSurvey
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
 from orderwright.domain.outside_text import ExplainedRefusal, quote
@@ -19,7 +19,7 @@ from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
 from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker, units_in
 from orderwright.infrastructure.gateways.easypost.objects import RateList, Shipment, TrackerList
-from orderwright.infrastructure.gateways.easypost.rates import RateRules
+from orderwright.infrastructure.gateways.easypost.rates import RateRules, describe_messages
 from orderwright.infrastructure.gateways.easypost.shipment_body import REFERENCE_KEY_LENGTH, reference, shipment_body
 from orderwright.infrastructure.gateways.easypost.tracking import parcel_status
 
@@ -66,14 +66,18 @@ class EasyPostCarrier:
 
     buy_return_label = buy_label
 
-    def unmatched_rates(self, request: outside.BuyLabel) -> tuple[list[str], list[str]]:
-        """Rate a parcel without buying. Return the allowed entries that match no rate, and the offered services."""
+    def survey_rates(self, request: outside.BuyLabel) -> RateSurvey:
+        """Rate a parcel without buying."""
         shipment = self._create_shipment(request)
         rates = shipment.rates if isinstance(shipment, Shipment) else []
+        messages = shipment.messages if isinstance(shipment, Shipment) else []
         offered = {name.casefold() for rate in rates for name in (rate.carrier, rate.name)}
         entries = {entry for level in self.rates.allowed.values() for entry in level}
-        unmatched = sorted(entry for entry in entries if entry.casefold() not in offered)
-        return unmatched, sorted({rate.name for rate in rates})
+        return RateSurvey(
+            offered=sorted({rate.name for rate in rates}),
+            unmatched=sorted(entry for entry in entries if entry.casefold() not in offered),
+            messages=describe_messages(messages),
+        )
 
     @_database_errors()
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
@@ -162,9 +166,7 @@ class EasyPostCarrier:
         return shipment if recorded == shipment.id else self._get(recorded)
 
     def _rerate_if_waiting(self, shipment: Shipment, request: outside.BuyLabel) -> Shipment:
-        """Ask the carriers again. Rates are final after the wait, because a purchase may then be in progress."""
-        choice = self.rates.choose(shipment, request, datetime.now(UTC))
-        if shipment.postage_label or not isinstance(choice, outside.Pending):
+        if shipment.postage_label or not self.rates.needs_rerate(shipment, request, datetime.now(UTC)):
             return shipment
         try:
             rates = self.client.post(f"/shipments/{shipment.id}/rerate", {}, RateList).rates

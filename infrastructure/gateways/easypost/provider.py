@@ -16,6 +16,7 @@ from orderwright.infrastructure.gateways.provider import (
     CallLimit,
     MissingSetting,
     ProviderDescription,
+    RecommendedSetting,
     WebhookReader,
 )
 
@@ -70,6 +71,22 @@ def _missing(settings: Settings) -> Iterator[MissingSetting]:
         yield MissingSetting(f"ship_from.{warehouse_id}", choices, stops_worker=False)
 
 
+def _recommended(settings: Settings) -> Iterator[RecommendedSetting]:
+    if settings.parcel_size_cm is None:
+        yield RecommendedSetting(
+            name="parcel_size_cm",
+            choices="length, width and height of your usual box in centimeters, such as [30, 20, 10]",
+            risk="labels are bought without the parcel's size, which USPS requires; carriers can charge a fee later",
+        )
+    express = settings.easypost_express_rates
+    if not express or any(":" not in entry for entry in express):
+        yield RecommendedSetting(
+            name="easypost_express_rates",
+            choices="the services for express orders, each as Carrier:Service, such as USPS:Express, UPSDAP:2ndDayAir",
+            risk="an express order gets a ground service whenever that estimates delivery within two days",
+        )
+
+
 def _is_live(settings: Settings) -> bool:
     """Count every key as a production key, unless it has the prefix of a test key. Older keys have no prefix."""
     key = settings.easypost_api_key
@@ -114,6 +131,7 @@ EASYPOST = ProviderDescription(
     build=_build,
     webhooks=_webhook_source,
     missing=_missing,
+    recommended=_recommended,
     is_live=_is_live,
     check=_check_sender_addresses,
     keeps_label_keys=True,

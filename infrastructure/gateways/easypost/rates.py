@@ -1,25 +1,35 @@
-"""Decide which EasyPost shipping rates may be bought for a parcel, and whether to wait for more rates."""
+"""Decide which EasyPost shipping rates may be bought for a parcel, and whether to wait for more rates.
+
+An acceptable rate is bought at once. Without one, the label waits only for a carrier that may still quote. EasyPost
+bills more than three ratings per label, so a shipment is rated when it is created, early in the wait, and at its end.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Pending, Refused
-from orderwright.domain.outside_text import ExplainedRefusal, quote
+from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Refused
+from orderwright.domain.outside_text import ExplainedPending, ExplainedRefusal, is_code, quote
 from orderwright.domain.values import Money, format_money
 from orderwright.infrastructure.gateways.easypost.client import flatten
-from orderwright.infrastructure.gateways.easypost.objects import Rate, Shipment
+from orderwright.infrastructure.gateways.easypost.objects import CarrierMessage, Rate, Shipment
 
 EXPRESS_DAYS = 2
-CHEAPER_RATE_WAIT = timedelta(minutes=5)
-"""The longest wait for a failed carrier if another carrier's rate is acceptable."""
 DEFAULT_PRICE_LIMITS = dict.fromkeys(("USD", "EUR", "GBP", "CHF"), 10_000) | dict.fromkeys(
     ("CAD", "AUD", "NZD"), 15_000
 )
-_MIN_RERATE_DELAY = timedelta(seconds=10)
-# EasyPost gives outages and permanent causes the same type, `rate_error`. Any other text is treated as an outage.
-_PERMANENT_ERROR = re.compile(r"not (support|permit|allow)|unsupported|must be|is required", re.IGNORECASE)
+_FIRST_RERATE_SHARE = 1 / 12  # five minutes of the default wait
+# EasyPost gives outages and permanent causes the same type, `rate_error`, so only the text distinguishes them.
+_OUTAGE = re.compile(
+    r"(not|n't) respond|no response|timed? ?out|temporar|try again (later|in)|server error|bad gateway"
+    r"|too many requests|(service|system|server) (is )?(currently )?unavailable(?! (for|to|in|from|between) )",
+    re.IGNORECASE,
+)
+_PERMANENT_ERROR = re.compile(
+    r"not (support|permit|allow)|unsupported|only support|originating outside|(must|should) be|required|invalid",
+    re.IGNORECASE,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,16 +40,32 @@ class RateRules:
     max_price: int | None
     max_wait: timedelta
 
-    def choose(self, shipment: Shipment, request: BuyLabel, now: datetime) -> list[Rate] | Refused | Pending:
-        """Return each carrier's cheapest acceptable rate, cheapest first, or `Pending` to wait for a failed carrier."""
-        entries = [request.chosen_service] if request.chosen_service else self.allowed.get(request.service, ())
-        names = [name.casefold() for name in entries]
+    def choose(self, shipment: Shipment, request: BuyLabel, now: datetime) -> list[Rate] | Refused | ExplainedPending:
+        """Return each carrier's cheapest acceptable rate, cheapest first. A wait lasts until the next rating."""
+        names = self._names(request)
         result = self._acceptable(shipment, request, names)
-        wait = self.max_wait if isinstance(result, Refused) else min(self.max_wait, CHEAPER_RATE_WAIT)
-        age = max(now - shipment.created_at, timedelta(0))
-        if age < wait and _has_failed_carrier(shipment, names):
-            return Pending(reference=shipment.id, after=max(age / 5, _MIN_RERATE_DELAY))
-        return result
+        age = _age(shipment, now)
+        awaited = _awaited(shipment, names)
+        if isinstance(result, list) or not awaited or age >= self.max_wait:
+            return result
+        first_rerate = self.max_wait * _FIRST_RERATE_SHARE
+        next_rerate = first_rerate if age < first_rerate else self.max_wait
+        carriers = sorted({message.carrier for message in awaited if message.carrier and is_code(message.carrier)})
+        reason = f"{LABEL_UNAVAILABLE}waiting for a rate from {', '.join(carriers) or 'a carrier'}"
+        return ExplainedPending(
+            reference=shipment.id, after=next_rerate - age, reason=f"{reason}; {quote(describe_messages(awaited))}"
+        )
+
+    def needs_rerate(self, shipment: Shipment, request: BuyLabel, now: datetime) -> bool:
+        """Return whether to ask the carriers again. Acceptable rates are final, because a purchase may be running."""
+        names = self._names(request)
+        is_due = bool(self.max_wait) and _age(shipment, now) >= self.max_wait * _FIRST_RERATE_SHARE
+        has_no_rate = isinstance(self._acceptable(shipment, request, names), Refused)
+        return is_due and has_no_rate and bool(_awaited(shipment, names))
+
+    def _names(self, request: BuyLabel) -> list[str]:
+        entries = [request.chosen_service] if request.chosen_service else self.allowed.get(request.service, ())
+        return [name.casefold() for name in entries]
 
     def _acceptable(self, shipment: Shipment, request: BuyLabel, names: list[str]) -> list[Rate] | Refused:
         def position(rate: Rate) -> int:
@@ -75,6 +101,15 @@ class RateRules:
         return Money(amount=max(DEFAULT_PRICE_LIMITS[currency], goods), currency=currency)
 
 
+def describe_messages(messages: Sequence[CarrierMessage]) -> str:
+    """Return each carrier with its reason for offering no rate, in one line."""
+    return "; ".join(f"{flatten(message.carrier) or 'EasyPost'}: {flatten(message.message)}" for message in messages)
+
+
+def _age(shipment: Shipment, now: datetime) -> timedelta:
+    return max(now - shipment.created_at, timedelta(0))
+
+
 def _is_eligible(rate: Rate, level: str, names: Sequence[str]) -> bool:
     """Unless its service is named, a rate needs a real price, and an express rate must arrive in `EXPRESS_DAYS`."""
     if rate.name.casefold() in names:
@@ -83,16 +118,25 @@ def _is_eligible(rate: Rate, level: str, names: Sequence[str]) -> bool:
     return fast_enough and not rate.is_nominal and (not names or rate.carrier.casefold() in names)
 
 
-def _has_failed_carrier(shipment: Shipment, names: Sequence[str]) -> bool:
-    """Return whether an allowed carrier offered no rate because of an error that may be temporary."""
-    failed = {
-        (message.carrier or "").casefold()
-        for message in shipment.messages
-        if not _PERMANENT_ERROR.search(flatten(message.message))
-    } - {rate.carrier.casefold() for rate in shipment.rates}
-    return bool(failed & {name.partition(":")[0] for name in names} if names else failed)
+def _awaited(shipment: Shipment, names: Sequence[str]) -> list[CarrierMessage]:
+    """Return the messages of the allowed carriers that have no rate, but may offer one later.
+
+    An ordinary account has carriers that never serve the route. A message of unknown meaning therefore counts only if
+    the shop has named its carrier.
+    """
+    named = {name.partition(":")[0] for name in names}
+    quoting = {rate.carrier.casefold() for rate in shipment.rates}
+    awaited = []
+    for message in shipment.messages:
+        carrier = (message.carrier or "").casefold()
+        if carrier in quoting or (named and carrier not in named):
+            continue
+        text = flatten(message.message)
+        if _OUTAGE.search(text) or (named and not _PERMANENT_ERROR.search(text)):
+            awaited.append(message)
+    return awaited
 
 
 def _refused(reason: str, shipment: Shipment) -> Refused:
-    errors = "; ".join(flatten([message.carrier, message.message]) for message in shipment.messages[:3])
+    errors = describe_messages(shipment.messages)
     return ExplainedRefusal(code=LABEL_UNAVAILABLE + reason + (f"; {quote(errors)}" if errors else ""))

@@ -20,6 +20,12 @@ RECORDED: Json = json.loads((Path(__file__).parent / "easypost_recordings/respon
 API_KEY, WEBHOOK_SECRET = "EZTKfake", "test sécret"
 SENDER = {"name": "Test Shop", "street": "1 Test St", "city": "Boston", "country": "US", "phone": "6175550100"}
 PNG = b64decode("iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGP4DwABAQEAsTj2FAAAAABJRU5ErkJggg==")
+ORDINARY_RATE_ERRORS = {
+    "CanadaPost": "['Unable to get rates for shipments originating outside of Canada.']",
+    "DhlEcs": "shipment.customs_info.customs_items.0.code: field required",
+    "UPS": "Invalid Access License number",
+}
+"""What carriers that an account has, but cannot use, reply to every shipment."""
 FAULTS = ("drop_before", "drop_after", "error_before", "error_after", "carrier_timeout", "rate_limit", "truncated")
 
 
@@ -50,7 +56,8 @@ class FakeEasyPost:
     `faults` holds a queue per operation (create, rerate, buy, refund, get, download). An entry is one of `FAULTS`, a response,
     or a function to call after the operation and before its response. With `auto_deliver`, new labels are delivered.
 
-    A carrier in `rate_errors` is left out of a successful reply, with its message in `messages`. A carrier in
+    A carrier in `rate_errors` is left out of a successful reply, with its message in `messages`. `ratings` counts
+    the created and rerated shipments, which EasyPost bills beyond three per label. A carrier in
     `refusals` quotes, but rejects the purchase with its error code. Only purchases need `has_funds`. Each
     purchase gets the `forms`, which map a form type to whether it is filed electronically. `files` holds the content of
     the label and of each form; a form without an entry cannot be downloaded.
@@ -62,7 +69,8 @@ class FakeEasyPost:
         self.refund_status = "submitted"
         self.auto_deliver = False
         self.rates: list[Json] = deepcopy(RECORDED["created"]["rates"])
-        self.rate_errors: dict[str, str] = {}
+        self.rate_errors = dict(ORDINARY_RATE_ERRORS)
+        self.ratings = 0
         self.refusals: dict[str, str] = {}
         self.has_funds = True
         self.forms: dict[str, bool] = {}
@@ -91,6 +99,7 @@ class FakeEasyPost:
     def offer(self, name: str, price: str, currency: str = "USD") -> None:
         """Add the service `Carrier:Service` to future quotes."""
         carrier, service = name.split(":")
+        self.rate_errors.pop(carrier, None)
         rate = {"carrier": carrier, "service": service, "rate": price, "currency": currency}
         self.rates.append({**RECORDED["created"]["rates"][0], **rate})
 
@@ -179,7 +188,8 @@ class FakeEasyPost:
         shipment = self.shipments[name] = {**deepcopy(RECORDED["created"]), "reference": None, **fields, "id": name}
         shipment["created_at"] = _now()
         shipment["messages"] = [
-            {"carrier": carrier, "type": "rate_error", "message": text} for carrier, text in self.rate_errors.items()
+            {"carrier": carrier, "carrier_account_id": f"ca_{carrier}", "type": "rate_error", "message": text}
+            for carrier, text in self.rate_errors.items()
         ]
         self._rate(shipment)
         if shipment["is_return"]:
@@ -187,6 +197,7 @@ class FakeEasyPost:
         return 201, shipment
 
     def _rate(self, shipment: Json) -> list[Json]:
+        self.ratings += 1
         shipment["rates"] = [
             {**rate, "id": f"rate_{uuid4().hex}", "shipment_id": shipment["id"]}
             for rate in self.rates

@@ -55,6 +55,8 @@ ANSWERS = [
     ("mail_password", SMTP_PASSWORD),
     ("alert_mail", "staff@shop.example"),
     ("time_zone", "America/New_York"),
+    ("parcel_size_cm", "30x20x10"),
+    ("easypost_express_rates", "USPS:Express"),
 ]
 
 needs_sandbox = pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason())

@@ -12,6 +12,9 @@ import pytest
 from orderwright.application.settings.loader import load
 from orderwright.application.settings.new_settings_file import write_settings
 from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.program import Program
 from tests.kit.servers.easypost import SENDER
 from tests.kit.terminal import answer_prompts, orderwright_command
@@ -132,3 +135,44 @@ def test_init_worker_and_doctor_each_list_all_missing_settings_in_one_message(tm
         assert "risk_service (none, rules, " in result.err
     [finding] = [row for row in program.call("doctor", "--json").json() if row["check"] == "required settings"]
     assert re.findall(r"[:;] ([\w.]+) \(", finding["why"]) == [*MISSING, "customer_link_keys", "master_key"]
+
+
+EASYPOST = (*OFFLINE, "--carrier-service", "easypost", "--ship-from", json.dumps({"MAIN": SENDER}))
+KEYS = {"ORDERWRIGHT_STRIPE_SECRET_KEY": "sk_test_hunter2", "ORDERWRIGHT_EASYPOST_API_KEY": "EZTKfake"}
+
+
+@pytest.mark.process
+def test_a_terminal_asks_an_easypost_shop_for_its_box_and_its_express_services(tmp_path):
+    answers = [
+        *((name, "") for name in ("database_url", "alert_mail", "customer_url", "time_zone")),
+        ("parcel_size_cm", "12x9x4 in"),
+        ("parcel_size_cm", "30 x 20.5 x 10 cm"),
+        ("easypost_express_rates", "USPS:Express, UPSDAP:2ndDayAir"),
+    ]
+    environment = {**KEYS, "PATH": os.environ["PATH"]}
+    screen = answer_prompts(orderwright_command("init", *EASYPOST), answers, cwd=tmp_path, env=environment)
+    assert "write three numbers in centimeters" in screen
+    text = (tmp_path / "orderwright.toml").read_text()
+    assert "\nparcel_size_cm = [30.0, 20.5, 10.0]\n" in text
+    assert '\neasypost_express_rates = ["USPS:Express", "UPSDAP:2ndDayAir"]\n' in text
+
+
+@pytest.mark.parametrize(
+    ("arguments", "advised"),
+    [
+        ((), ["parcel_size_cm", "easypost_express_rates"]),
+        (
+            ("--parcel-size-cm", "30,20,10", "--easypost-express-rates", "USPS,UPSDAP:2ndDayAir"),
+            ["easypost_express_rates"],
+        ),
+        (("--parcel-size-cm", "[30, 20, 10]", "--easypost-express-rates", "USPS:Express"), []),
+        (("--carrier-service", "manual"), []),
+    ],
+)
+def test_doctor_warns_without_an_alert_until_the_box_and_the_express_services_are_set(tmp_path, arguments, advised):
+    assert Program(tmp_path, KEYS).call("init", *EASYPOST, *arguments, "--config", "new/shop.toml").code == 0
+    settings, _ = load(environment={}, file=tmp_path / "new" / "shop.toml")
+    with Runtime(settings) as runtime:
+        findings = list(health_checks(runtime).recommended_settings())
+    assert [(finding.state, finding.fix.split("`")[1]) for finding in findings] == [("warn", name) for name in advised]
+    assert select_alerts(findings) == {}

@@ -3,11 +3,14 @@
 import json
 from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from werkzeug.test import Client
 
 from orderwright.application.doctor.job_queue import _backlog
+from orderwright.application.engine.service_messages import reveal_message
+from orderwright.application.orders.order_status import describe_status
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import (
@@ -27,14 +30,16 @@ from orderwright.domain.fulfillment import Delivered
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.shipping import tracking
+from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from tests.kit.orders import CUPS, example_personal_data
-from tests.kit.servers.easypost import SENDER, error
+from tests.kit.servers.easypost import SENDER, ago, error
 from tests.kit.shop.pipeline import drive, expedite_runs
 
 NEW_ADDRESS = ChangeAddress("o1", address=Address(name="Test Customer", street="3 Test Rd", city="Oslo", country="NO"))
@@ -110,6 +115,24 @@ def test_a_rejection_is_shown_without_personal_data(shop, account, start):
     assert "(shipment postage failure)" in problems(shop)
     [note] = shop.view("o1").process.messages.values()
     assert shop.world.key_store.decrypt_note(note) == f"No service to {street.upper()}"
+
+
+def test_the_status_of_a_waiting_label_names_the_carrier_and_its_encrypted_message(shop, account, start):
+    account.rate_errors["USPS"] = "The carrier did not respond."
+    start()
+    view = shop.view("o1")
+    [job] = [job for job in shop.store.runs() if job.key.step is Step.LABEL]
+    assert "respond" not in job.last_error
+    revealed = job._replace(last_error=reveal_message(job.last_error, view, job.key, shop.world.key_store))
+    order = SimpleNamespace(outcome=None, holds=(), parcel_details=(), stage="allocated", units_backordered=0)
+    status = describe_status(order, view, Promise(), [revealed], {}, now=shop.store.now())
+    assert (status.tone, status.at) == ("waits", job.due_at)
+    assert status.message.startswith("The label is waiting for a rate from USPS; USPS: The carrier did not respond. ")
+    del account.rate_errors["USPS"]
+    for shipment in account.shipments.values():
+        shipment["created_at"] = ago(minutes=5)
+    poll(shop)
+    assert (shop.view("o1").fulfillments[1].picking, account.ratings) == (True, 2)
 
 
 def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(shop, account, start):

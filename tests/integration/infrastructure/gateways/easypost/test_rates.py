@@ -1,5 +1,7 @@
 """Which rate the EasyPost adapter buys, and when it waits or refuses instead."""
 
+from datetime import timedelta
+
 import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
@@ -11,9 +13,10 @@ from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.domain.values import Money
 from orderwright.entrypoints.cli.registry import app
 from tests.integration.infrastructure.gateways.easypost.label_request import CUPS, REQUEST, send
-from tests.kit.servers.easypost import ago, error
+from tests.kit.servers.easypost import ORDINARY_RATE_ERRORS, ago, error
 
 OUTAGE = "The carrier did not respond."
+MINUTE = timedelta(minutes=1)
 
 
 def services(account):
@@ -25,23 +28,44 @@ def age_shipments(account, minutes):
         shipment["created_at"] = ago(minutes=minutes)
 
 
-@pytest.mark.parametrize("other_price", [None, "20.00", "202.16"])
-def test_a_carrier_that_failed_to_quote_is_asked_again(account, make_router, other_price):
-    router, account.rate_errors = make_router(), {"USPS": OUTAGE}
+@pytest.mark.parametrize("other_price", [None, "202.16"])
+def test_a_carrier_with_an_outage_is_asked_again_if_no_rate_is_acceptable(account, make_router, other_price):
+    router = make_router()
+    account.rate_errors["USPS"] = OUTAGE
     if other_price:
         account.offer("FedExDefault:PRIORITY", other_price)
-    assert [type(send(router)), type(send(router))] == [outside.Pending] * 2
-    account.rate_errors.clear()
-    send(router)
-    assert (services(account), len(account.shipments)) == (["USPS:GroundAdvantage"], 1)
-
-
-def test_an_acceptable_rate_is_bought_after_a_short_wait(account, make_router):
-    router, account.rate_errors = make_router(), {"USPS": OUTAGE}
-    account.offer("UPSDAP:Ground", "41.44")
     assert isinstance(send(router), outside.Pending)
-    age_shipments(account, 6)
-    assert send(router).cost.amount == 4144
+    del account.rate_errors["USPS"]
+    age_shipments(account, 5)
+    send(router)
+    assert (services(account), len(account.shipments), account.ratings) == (["USPS:GroundAdvantage"], 1, 2)
+
+
+@pytest.mark.parametrize("allowed", ["", "USPS,UPS,CanadaPost,DHLExpress"])
+def test_an_acceptable_rate_is_bought_at_once(account, make_router, allowed):
+    account.rate_errors["DHLExpress"] = OUTAGE
+    assert send(make_router(easypost_standard_rates=allowed)).cost.amount == 607
+    assert account.ratings == 1
+
+
+def test_a_label_is_rated_three_times_and_an_early_poll_does_not_rate_it(account, make_router):
+    router = make_router()
+    account.rate_errors["USPS"] = OUTAGE
+    assert send(router).after / MINUTE == pytest.approx(5, abs=0.5)
+    assert (isinstance(send(router), outside.Pending), account.ratings) == (True, 1)
+    age_shipments(account, 5)
+    assert send(router).after / MINUTE == pytest.approx(55, abs=0.5)
+    age_shipments(account, 60)
+    assert (isinstance(send(router), outside.Refused), account.ratings) == (True, 3)
+
+
+def test_the_last_rating_can_still_supply_the_rate(account, make_router):
+    router = make_router()
+    account.rate_errors["USPS"] = OUTAGE
+    send(router)
+    del account.rate_errors["USPS"]
+    age_shipments(account, 90)
+    assert send(router).cost.amount == 607
 
 
 def test_an_expensive_rate_is_refused_when_the_wait_ends(account, make_router):
@@ -58,16 +82,26 @@ def test_an_expensive_rate_is_refused_when_the_wait_ends(account, make_router):
 
 
 @pytest.mark.parametrize(
-    ("message", "settings"),
+    ("message", "settings", "waits"),
     [
-        ("DHLExpress does not support domestic shipments.", {}),
-        (OUTAGE, {"easypost_standard_rates": "USPS"}),
-        (OUTAGE, {"easypost_rate_wait_s": 0}),
+        (OUTAGE, {}, True),
+        ("Your account is being set up. Please try again in a few minutes.", {}, True),
+        ("The request timed out", {"easypost_standard_rates": "DHLExpress"}, True),
+        ("Error 4711", {"easypost_standard_rates": "dhlexpress:Worldwide"}, True),
+        ("Error 4711", {}, False),
+        ("This service is unavailable for the destination", {}, False),
+        (OUTAGE, {"easypost_standard_rates": "USPS"}, False),
+        (OUTAGE, {"easypost_rate_wait_s": 0}, False),
+        ("DHLExpress does not support domestic shipments.", {"easypost_standard_rates": "DHLExpress"}, False),
+        *((text, {"easypost_standard_rates": "DHLExpress"}, False) for text in ORDINARY_RATE_ERRORS.values()),
     ],
 )
-def test_a_carrier_that_cannot_be_used_causes_no_wait(account, make_router, message, settings):
-    account.rate_errors = {"DHLExpress": message}
-    assert send(make_router(**settings)).cost.amount == 607
+def test_only_an_outage_or_a_named_carrier_causes_a_wait(account, make_router, message, settings, waits):
+    account.rates.clear()
+    account.rate_errors["DHLExpress"] = message
+    answer = send(make_router(**settings))
+    assert isinstance(answer, outside.Pending) is waits
+    assert f"DHLExpress: {message}" in (answer.reason if waits else answer.code)
 
 
 @pytest.mark.parametrize(
@@ -118,13 +152,12 @@ def test_a_refusal_leads_to_the_next_carrier_within_the_limit(account, make_rout
 def test_an_unknown_outcome_leads_to_no_other_carrier_and_no_new_rates(account, make_router):
     router, account.rate_errors = make_router(), {"DHLExpress": OUTAGE}
     account.offer("UPSDAP:Ground", "9.00")
-    send(router)
-    age_shipments(account, 6)
     account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.TIMED_OUT"))
     with pytest.raises(OutcomeUnknown):
         send(router)
     assert not account.bought()
     account.rates.clear()
+    age_shipments(account, 6)
     send(router)
     assert services(account) == ["USPS:GroundAdvantage"]
 
@@ -145,7 +178,7 @@ def test_the_conformance_check_names_allowed_entries_that_match_no_rate(account,
     account.offer("UPSDAP:Ground", "9.00")
     router = make_router(easypost_standard_rates="usps,UPS:Ground")
     runner = CheckRunner(service=router, warehouse="north")
-    [result] = run_checks([allowed_rates_check(router.unmatched_rates)], runner)
+    [result] = run_checks([allowed_rates_check(router.survey_rates)], runner)
     assert "no rate for UPS:Ground; offered: UPSDAP:Ground, USPS:" in result.came
     assert not account.bought()
 
@@ -156,6 +189,15 @@ def test_services_check_warns_about_unmatched_entries_without_failing(account, m
     monkeypatch.setitem(CHECKS, "carrier", ())  # the other checks have their own tests
     settings = {**account.settings("MAIN"), "warehouse_service": "manual", "easypost_standard_rates": allowed}
     environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}
-    result = CliRunner().invoke(app, ["services", "check", "carrier"], env={**environment, "COLUMNS": "250"})
+    result = CliRunner().invoke(app, ["services", "check", "carrier"], env={**environment, "COLUMNS": "600"})
     assert (result.exit_code, "no rate for UPS:Ground" in result.output) == (0, warns), result.output
     assert "Each allowed carrier or service matches a rate" in result.output
+    assert "UPS: Invalid Access License number" in result.output
+
+
+def test_a_failed_purchase_check_names_the_awaited_carrier_and_its_message(account, make_router):
+    account.rate_errors["USPS"] = OUTAGE
+    runner = CheckRunner(service=make_router(), warehouse="north", timeout_s=0)
+    [result] = run_checks(CHECKS["carrier"][:1], runner)
+    assert result.state == "fail"
+    assert f"USPS: {OUTAGE}" in result.came
