@@ -47,10 +47,9 @@ def list_parcels(
 
 
 def get_parcel_label(context: Context, *, order_id: Id, number: Number) -> Document:
-    """Download a parcel's shipping label in the carrier's format, such as PDF, PNG or ZPL."""
+    """Download a parcel's label in the carrier's format, such as PDF, PNG or ZPL. It then counts as printed."""
     order_id = get_parcel(context, order_id=order_id, number=number).order_id
-    label = context.backend.labels().of_parcel(order_id, number)
-    context.backend.log_data_access(context.actor, [f"label of parcel {number} of order {order_id}"])
+    label = context.backend.print_batches().label(order_id, number, actor=context.actor)
     return Document(label.content, label.media_type)
 
 
@@ -61,9 +60,15 @@ def print_labels(
     parcel: tuple[str, ...] = (),
     pick_list: bool = False,
     warehouse: Id | None = None,
+    unprinted: bool = False,
 ) -> PrintBatch:
-    """Get one file with the shipping labels of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
-    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    """Get one file with the shipping labels of orders, of parcels (`ORDER/NUMBER`) or of the pick list.
+
+    The parcels then count as printed. `unprinted` omits those whose current version was already downloaded.
+    """
+    selection = Selection(
+        orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse, unprinted=unprinted
+    )
     return context.backend.print_batches().labels(selection, actor=context.actor)
 
 
@@ -74,9 +79,15 @@ def print_slips(
     parcel: tuple[str, ...] = (),
     pick_list: bool = False,
     warehouse: Id | None = None,
+    unprinted: bool = False,
 ) -> PrintBatch:
-    """Get one HTML file with the packing slips of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
-    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    """Get one HTML file with the packing slips of orders, of parcels (`ORDER/NUMBER`) or of the pick list.
+
+    The parcels then count as printed. `unprinted` omits those whose current version was already downloaded.
+    """
+    selection = Selection(
+        orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse, unprinted=unprinted
+    )
     return context.backend.print_batches().slips(selection, actor=context.actor)
 
 

@@ -21,7 +21,13 @@ from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.payments.balance import outside_account
-from orderwright.domain.process.shipping.goods_checks import missed_by_counts, packing_notice, removal_times
+from orderwright.domain.process.shipping.goods_checks import (
+    missed_by_counts,
+    packing_notice,
+    printing_notice,
+    removal_times,
+)
+from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address, by_line
 
@@ -179,7 +185,11 @@ class HoldOrder(OrderCommand):
 
     def notice(self, after: OrderView) -> str:
         holds = after.order.holds
-        return f"the order has {len(holds)} holds: {', '.join(holds)}" if len(holds) > 1 else ""
+        notices = [f"the order has {len(holds)} holds: {', '.join(holds)}"] if len(holds) > 1 else []
+        notices += [
+            printing_notice(parcel, n) for n, parcel in after.unshipped_parcels().items() if is_on_paper(parcel)
+        ]
+        return "; ".join(notices)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         hold = earlier.after.order.all_holds[-1]

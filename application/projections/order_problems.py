@@ -33,6 +33,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.AuthorizationExpiryEstimated),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
+        *(parcels.ParcelPrinted, parcels.PrintoutsDiscarded),
         *(orders.StockReserved, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),

@@ -18,8 +18,13 @@ from orderwright.application.commands.result import CAPTURE, CommandResult, Effe
 from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
-from orderwright.application.shipping.packing import Question, ShipCheckedParcel, question_for_packer
-from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
+from orderwright.application.shipping.packing import (
+    Question,
+    ShipCheckedParcel,
+    may_have_old_paper,
+    question_for_packer,
+)
+from orderwright.application.shipping.pick_list import change_to_check
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import encode_id
@@ -27,8 +32,10 @@ from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment
 from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery, payment_on_delivery
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import may_have_box
+from orderwright.domain.process.shipping.printouts import awaits_printing
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.text import Part, Text, Wording, join
 from orderwright.domain.values import Money
@@ -76,6 +83,7 @@ class PlannedShipment:
     question: Question | None = None
     code: str | None = None  # of the refusal that `skipped` describes
     payment: PaymentOnDelivery | None = None
+    is_label_unprinted: bool = False
 
     @property
     def location(self) -> str:
@@ -179,6 +187,7 @@ class BatchShipper:
         result = CommandResult(status=Status.APPLIED, effect=command.effect(change), events=events)
         plan = PlannedShipment(shipment, result=result, contents=_contents(view, number), question=question)
         plan = replace(plan, payment=payment_on_delivery(view, number))
+        plan = replace(plan, is_label_unprinted=awaits_printing(view, number, "label"))
         if question and shipment.previewed == "":
             raise CommandRefused("it has changed, and nobody confirmed its contents; select it again")
         if shipment.previewed not in {None, plan.digest}:
@@ -249,6 +258,10 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         reason = "it is not on the pick list"
     if not reason and command.answered:
         return True
+    question = None if reason or not may_have_old_paper(view, number) else question_for_packer(view, number)
+    if question:
+        confirm = _run(f"{single} --confirm {question.revision}")
+        raise CommandRefused(Text("it has changed, so ", question.instruction(), "; to confirm that, ", confirm))
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
     change = "" if reason else change_to_check(view, number)

@@ -14,12 +14,16 @@ FILE_SUFFIXES = {"application/pdf": ".pdf", "application/zpl": ".zpl", "text/htm
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """What to print: `orders` and `parcels` (each as `ORDER/NUMBER`), or the first `limit` parcels of the pick list."""
+    """What to print: `orders` and `parcels` (each as `ORDER/NUMBER`), or the first `limit` parcels of the pick list.
+
+    `unprinted` omits the parcels whose current document was already downloaded.
+    """
 
     orders: Sequence[str] = ()
     parcels: Sequence[str] = ()
     pick_list: bool = False
     warehouse: str | None = None
+    unprinted: bool = False
     limit: int = MAX_BATCH
 
     def __post_init__(self) -> None:

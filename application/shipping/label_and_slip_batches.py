@@ -1,16 +1,16 @@
 """Build one printable file with the labels, customs forms or packing slips of the selected parcels.
 
-These documents contain personal data, so this module logs the access.
+These documents contain personal data, so this module logs the access. It also records them as printed.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
 from typing import NamedTuple
 
 from orderwright.application.commands.stock_command import check_warehouse
+from orderwright.application.engine.job_queue_repair import read_histories
 from orderwright.application.engine.loaded_order import view_of
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.ports.store import EventStore, RecordedEvent
 from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.barcodes import barcode_number
@@ -24,13 +24,24 @@ from orderwright.application.shipping.batch_types import (
 from orderwright.application.shipping.html_documents import HTML, Slip, render_slips
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
-from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry
+from orderwright.application.shipping.printing import record_printed
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import Document
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
+from orderwright.domain.process.shipping.printouts import is_printed
+from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import fulfillment_stream
+
+_ACCESSES: dict[Document, str] = {
+    "label": "label of parcel {number} of order {order}",
+    "slip": "slip of order {order}",
+    "address": "address of parcel {number} of order {order}",
+}
 
 
 class _Parcel(NamedTuple):
@@ -51,30 +62,21 @@ class PrintBatchBuilder:
     documents: LabelDocuments
     log_data_access: Callable[[str, Sequence[str]], None]
     settings: Settings
+    store: EventStore
 
     def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return the current labels of the selected parcels, each followed by its paper customs forms if possible."""
-        selected, skipped, has_more = self._select(selection)
-        file = LabelFile()
-        included = []
-        left_out = []
+        selected, skipped, has_more = self._select(selection, "label")
+        if selection.pick_list:  # the batch is complete without the parcels that need no label
+            selected = [parcel for parcel in selected if parcel.view.fulfillments[parcel.number].needs_label()]
+        file, included, left_out = self._label_file(selected, skipped)
         content = b""
-        for parcel in selected:
-            if selection.pick_list and not parcel.view.fulfillments[parcel.number].needs_label():
-                continue  # needs no label, so the batch is complete without it
-            try:
-                self._add_label(file, parcel)
-                included.append(parcel)
-            except CommandRefused as error:
-                skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
-                continue
-            try:
-                self._add_forms(file, parcel)
-            except CommandRefused:
-                left_out.append(parcel)
         if included and not (skipped and all_or_nothing):
-            self.log_data_access(actor, [f"label of parcel {p.number} of order {p.order_id}" for p in included])
             content = file.content()
+            released = self._release("label", included, selection, actor)
+            if len(released) < len(included):
+                file, included, left_out = self._label_file(released, skipped)
+                content = file.content()
         return PrintBatch(
             content=content,
             media_type=file.media_type,
@@ -84,9 +86,17 @@ class PrintBatchBuilder:
             forms_left_out=_names(left_out),
         )
 
+    def label(self, order_id: str, number: int, *, actor: str) -> LabelDocument:
+        """Return one label in the carrier's format, even if its order is on hold. Raises `CommandRefused`."""
+        events = order_events(self.store, encode_id(order_id))
+        parcel = _Parcel(order_id, number, view_of(encode_id(order_id), events), events)
+        label = self.documents.of_parcel(parcel.view, number)
+        self._release("label", [parcel], Selection(orders=[order_id]), actor)
+        return label
+
     def forms(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return only the paper customs forms of the selected parcels."""
-        selected, skipped, has_more = self._select(selection)
+        selected, skipped, has_more = self._select(selection, "label")
         file = LabelFile()
         included = []
         content = b""
@@ -111,13 +121,13 @@ class PrintBatchBuilder:
 
     def slips(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return the packing slips of the selected parcels."""
-        selected, skipped, has_more = self._select(selection)
+        selected, skipped, has_more = self._select(selection, "slip")
         content = b""
         if selected and not (skipped and all_or_nothing):
-            self.log_data_access(actor, [f"slip of order {parcel.order_id}" for parcel in selected])
+            selected = self._release("slip", selected, selection, actor)
             views = self.pick_list.products.named([parcel.view for parcel in selected])
             slips = [self._slip(parcel._replace(view=view)) for parcel, view in zip(selected, views, strict=True)]
-            content = render_slips(slips, self.settings)
+            content = render_slips(slips, self.settings) if slips else b""
         return PrintBatch(
             content=content, media_type=HTML, parcels=_names(selected), skipped=tuple(skipped), has_more=has_more
         )
@@ -129,8 +139,45 @@ class PrintBatchBuilder:
         self.log_data_access(actor, [f"label of return {number} of order {order_id}"])
         return file
 
+    def _release(self, document: Document, parcels: list[_Parcel], selection: Selection, actor: str) -> list[_Parcel]:
+        """Log the access and record the print. Return the parcels to hand out.
+
+        If two callers ask for the unprinted parcels at once, each parcel goes to only one of them.
+        """
+        accesses = [_ACCESSES[document].format(number=parcel.number, order=parcel.order_id) for parcel in parcels]
+        self.log_data_access(actor, accesses)
+        usable = [  # the slip of any other parcel says "Do not ship"
+            (parcel.view, parcel.number)
+            for parcel in parcels
+            if document != "slip" or not reason_not_to_ship(parcel.view, parcel.number)
+        ]
+        recorded = record_printed(self.store, document, usable, actor=actor)
+        if selection.unprinted:
+            return [parcel for parcel in parcels if (parcel.view.order_id, parcel.number) in recorded]
+        return parcels
+
+    def _label_file(
+        self, parcels: list[_Parcel], skipped: list[SkippedParcel]
+    ) -> tuple[LabelFile, list[_Parcel], list[_Parcel]]:
+        """Return the file, its parcels, and those whose forms it lacks. Append the other parcels to `skipped`."""
+        file = LabelFile()
+        included = []
+        left_out = []
+        for parcel in parcels:
+            try:
+                self._add_label(file, parcel)
+                included.append(parcel)
+            except CommandRefused as error:
+                skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
+                continue
+            try:
+                self._add_forms(file, parcel)
+            except CommandRefused:
+                left_out.append(parcel)
+        return file, included, left_out
+
     def _add_label(self, file: LabelFile, parcel: _Parcel) -> None:
-        label = self.documents.of_parcel(parcel.order_id, parcel.number)
+        label = self.documents.of_parcel(parcel.view, parcel.number)
         if reason := reason_not_to_ship(parcel.view, parcel.number):
             raise CommandRefused(reason)
         file.add(label)
@@ -139,7 +186,7 @@ class PrintBatchBuilder:
         """Append the parcel's paper customs forms, and return whether it has any."""
         if not parcel.view.fulfillments[parcel.number].paper_forms:
             return False
-        forms = self.documents.forms_of_parcel(parcel.order_id, parcel.number)
+        forms = self.documents.forms_of_parcel(parcel.view, parcel.number)
         if reason := reason_not_to_ship(parcel.view, parcel.number):
             raise CommandRefused(reason)
         file.add(*forms)
@@ -156,31 +203,36 @@ class PrintBatchBuilder:
             [(decode_id(units.sku), lines[units.line].name, units.quantity) for units in missing if units.quantity],
         )
 
-    def _select(self, selection: Selection) -> tuple[list[_Parcel], list[SkippedParcel], bool]:
+    def _select(self, selection: Selection, document: Document) -> tuple[list[_Parcel], list[SkippedParcel], bool]:
         """Return each selected parcel once, those that do not exist, and whether the pick list continues."""
-
-        @cache
-        def load(order_id: str) -> tuple[OrderView, Sequence[RecordedEvent]]:
-            events = order_events(self.documents.store, encode_id(order_id))
-            return view_of(encode_id(order_id), events), events
-
         requested: list[tuple[str, int | None]] = [(validate_id(text, "order_id"), None) for text in selection.orders]
         requested += map(parse_parcel, selection.parcels)
         has_more = False
         if selection.warehouse:
             check_warehouse(selection.warehouse)
         if selection.pick_list:
-            waiting = list(self.pick_list.waiting(warehouse=selection.warehouse, limit=selection.limit + 1))
+            unprinted = document if selection.unprinted else None
+            entries = self.pick_list.waiting(
+                warehouse=selection.warehouse, limit=selection.limit + 1, unprinted=unprinted
+            )
+            waiting = list(entries)
             requested += [(entry.order_id, entry.parcel) for entry in waiting[: selection.limit]]
             has_more = len(waiting) > selection.limit
+        histories = read_histories(self.store, list(dict.fromkeys(encode_id(order_id) for order_id, _ in requested)))
+        views = {order_id: view_of(order_id, events) for order_id, events in histories.items()}
         found = {}
         skipped = []
         for order_id, requested_number in dict.fromkeys(requested):
+            view = views[encode_id(order_id)]
+            events = histories[view.order_id]
+            if not events:
+                skipped.append(SkippedParcel(order_id, requested_number, f"there is no order {order_id}"))
+                continue
             try:
-                view, events = load(order_id)
                 for number in _current_parcels(view) if requested_number is None else [requested_number]:
                     require_parcel(view, number)
-                    found[order_id, number] = _Parcel(order_id, number, view, events)
+                    if not (selection.unprinted and is_printed(view, number, document)):
+                        found[order_id, number] = _Parcel(order_id, number, view, events)
             except CommandRefused as error:
                 reason = error.reason if error.field == "parcel" else str(error)
                 skipped.append(SkippedParcel(order_id, requested_number, reason))

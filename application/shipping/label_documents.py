@@ -11,6 +11,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.point_in_time import order_events
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.shipping import LabelDocument
@@ -25,13 +26,17 @@ class LabelDocuments:
     files: LabelFiles
     key_store: KeyStore
 
-    def of_parcel(self, order_id: str, number: int) -> LabelDocument:
-        """Return a parcel's current label, given the shop's order ID. A label that must not be used is refused."""
-        return self.by_key(self._usable_label(order_id, number)[0])
+    def of_parcel(self, view: OrderView, number: int) -> LabelDocument:
+        """Return a parcel's current label. A label that must not be used is refused."""
+        key = _usable_label(view, number)
+        if view.fulfillments[number].lacks_file and self.files.get(key) is None:
+            raise CommandRefused("Orderwright did not receive the label's file; print it at the shipping provider")
+        return self.by_key(key)
 
-    def forms_of_parcel(self, order_id: str, number: int) -> list[LabelDocument]:
+    def forms_of_parcel(self, view: OrderView, number: int) -> list[LabelDocument]:
         """Return the paper customs forms of a parcel's current label. Raises `CommandRefused` if one is missing."""
-        key, needed = self._usable_label(order_id, number)
+        key = _usable_label(view, number)
+        needed = view.fulfillments[number].paper_forms
         forms = [self.by_key(name) for name in self.form_keys(key)] if needed else []
         if len(forms) < needed:
             raise CommandRefused("a customs form has no stored file; print the forms at the shipping provider")
@@ -43,30 +48,6 @@ class LabelDocuments:
             if self.files.get(key := form_key(label_key, number)) is None:
                 return
             yield key
-
-    def _usable_label(self, order_id: str, number: int) -> tuple[str, int]:
-        """Return the key of a parcel's current label and the number of its paper forms."""
-        stored_id = encode_id(order_id)
-        view = view_of(stored_id, self.store.read_orders([stored_id]))
-        if view.order.placed is None:
-            raise CommandRefused(f"there is no order {order_id}", code="not_found")
-        parcel = require_parcel(view, number)
-        has_new_contents = parcel.outdated and not parcel.handed_over
-        has_new_address = parcel.address != view.order.address and not parcel.handed_over
-        for applies, reason in (
-            (parcel.stood_down, "it was cancelled"),
-            (view.order.cancelling and not parcel.handed_over, "the order is being cancelled"),
-            (parcel.is_pickup(), "it is a store pickup"),
-            (parcel.buys_label(), "its warehouse buys the label"),
-            (not parcel.tracking, "none was bought yet"),
-            (not parcel.followed, "its label is bought outside Orderwright"),
-            (parcel.voided, "the label was voided at the shipping provider"),
-            (has_new_contents, "the contents have changed, and the new label was not bought yet"),
-            (has_new_address, "the address has changed, and the new label was not bought yet"),
-        ):
-            if applies:
-                raise CommandRefused(f"parcel {number} has no label to print: {reason}")
-        return f"{fulfillment_id(stored_id, number)}:label:{parcel.labels}", parcel.paper_forms
 
     def of_return(self, order_id: str, number: int) -> LabelDocument:
         """Return the label of a return, given the shop's order ID."""
@@ -91,3 +72,24 @@ class LabelDocuments:
                 code="personal_data_erased",
             )
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))
+
+
+def _usable_label(view: OrderView, number: int) -> str:
+    """Return the key of a parcel's current label."""
+    parcel = require_parcel(view, number)
+    has_new_contents = parcel.outdated and not parcel.handed_over
+    has_new_address = parcel.address != view.order.address and not parcel.handed_over
+    for applies, reason in (
+        (parcel.stood_down, "it was cancelled"),
+        (view.order.cancelling and not parcel.handed_over, "the order is being cancelled"),
+        (parcel.is_pickup(), "it is a store pickup"),
+        (parcel.buys_label(), "its warehouse buys the label"),
+        (not parcel.tracking, "none was bought yet"),
+        (not parcel.followed, "its label is bought outside Orderwright"),
+        (parcel.voided, "the label was voided at the shipping provider"),
+        (has_new_contents, "the contents have changed, and the new label was not bought yet"),
+        (has_new_address, "the address has changed, and the new label was not bought yet"),
+    ):
+        if applies:
+            raise CommandRefused(f"parcel {number} has no label to print: {reason}")
+    return f"{fulfillment_id(view.order_id, number)}:label:{parcel.labels}"

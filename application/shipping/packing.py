@@ -1,7 +1,8 @@
 """Commands that record what staff have put into a parcel's box.
 
 A parcel can change after staff could have picked it. The packer then answers a `Question`, which is recorded like
-a scan of the box. If the parcel leaves without the answer, the needs-attention list asks instead.
+a scan of the box. If the parcel leaves without the answer, the needs-attention list asks instead. Scans show only what
+is in the box, so outdated printed documents always need the answer itself.
 """
 
 from collections.abc import Mapping
@@ -12,29 +13,39 @@ from orderwright.application.commands.command import CommandContext, Transition,
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines
 from orderwright.application.shipping.commands import MarkCollected, MarkReadyForPickup, ShipParcel, WarehouseReport
-from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
+from orderwright.application.shipping.pick_list import change_to_check
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
+from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, PrintoutsDiscarded, Record
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units, request_check
 from orderwright.domain.process.core.context import Changes, after, on_fulfillment
+from orderwright.domain.process.shipping import printouts
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed, missed_by_counts, replaced_parcels
-from orderwright.domain.text import Text
+from orderwright.domain.text import Text, join
 from orderwright.domain.values import by_line, subtract_units
 
 
 class Question(NamedTuple):
     """What the packer confirms: that the box has exactly `contents`, and that the `replaced` parcels have no box.
 
-    `change` says how to correct the box, and is empty if only the `replaced` parcels are in doubt.
+    `change` says how to correct the box, and `reprint` which of its printed documents to replace. Both are empty if
+    only the `replaced` parcels are in doubt.
     """
 
     revision: str
     change: str
     contents: str
     replaced: Mapping[int, str]
+    reprint: str = ""
+
+    def instruction(self) -> str:
+        """Return all steps as one clause."""
+        steps = [self.change, self.reprint]
+        steps += [f"unpack the cancelled parcel {number} and discard its label and slip" for number in self.replaced]
+        return join("; ", filter(None, steps))
 
     def texts(self) -> list[str]:
         return [self.change, self.contents, *self.replaced.values()]
@@ -94,6 +105,9 @@ class PackParcel(WarehouseReport):
 @dataclass(frozen=True, kw_only=True)
 class UnpackParcel(WarehouseReport):
     """Record that a parcel's box is empty and its units are back on the shelf. This undoes `PackParcel`.
+
+    It also records that staff discarded the parcel's printed label and slip, as when they pull a parcel that must not
+    ship. The parcel then counts as not printed.
 
     Args:
         order_id: The shop's order ID.
@@ -158,7 +172,10 @@ class ShipPackedParcel(ShipCheckedParcel):
     revision: str
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        require_unchanged(view, self._number(view), self.revision)
+        number = self._number(view)
+        require_unchanged(view, number, self.revision)
+        if not self.answered and may_have_old_paper(view, number):
+            raise CommandRefused("confirm that the box has no old label", field="contents")
         return super().decide(view, context)
 
 
@@ -168,9 +185,17 @@ def question_for_packer(view: OrderView, number: int) -> Question | None:
         return None
     change = change_to_check(view, number)
     replaced = {other: format_units(view.fulfillments[other].last_units) for other in replaced_parcels(view, number)}
-    if not (change or replaced):
+    reprint = printouts.reprint_instruction(view, number)
+    if not (change or replaced or reprint):
         return None
-    return Question(_question_revision(view, number), change, format_units(view.fulfillments[number].units), replaced)
+    contents = format_units(view.fulfillments[number].units)
+    return Question(_question_revision(view, number), change, contents, replaced, reprint)
+
+
+def may_have_old_paper(view: OrderView, number: int) -> bool:
+    """Return whether the box may carry an outdated document, or one of a cancelled parcel that this one replaces."""
+    replaced = [view.fulfillments[other] for other in replaced_parcels(view, number)]
+    return bool(printouts.old_printouts(view, number)) or any(map(printouts.is_on_paper, replaced))
 
 
 def reason_not_to_pack(view: OrderView, number: int) -> str:
@@ -184,6 +209,11 @@ def reason_not_to_pack(view: OrderView, number: int) -> str:
 
 
 def can_unpack(view: OrderView, number: int) -> bool:
+    """Return whether the parcel may have a box or printed documents."""
+    return has_recorded_box(view, number) or printouts.is_on_paper(view.fulfillments[number])
+
+
+def has_recorded_box(view: OrderView, number: int) -> bool:
     """Return whether the parcel is recorded as packed, or staff were asked to look into its box."""
     parcel = view.fulfillments[number]
     return not parcel.has_left() and bool(parcel.packed or questioned_units(view, number, *CONTENT_CAUSES))
@@ -206,9 +236,10 @@ def require_unchanged(view: OrderView, number: int, revision: str) -> None:
 
 
 def _question_revision(view: OrderView, number: int) -> str:
-    """Extend `parcel_revision`, so that it also changes with a swap back to the same contents, or in another parcel."""
+    """Extend `parcel_revision` by a swap back to the same contents, other parcels, and the amount to collect."""
     changes = sum(check.cause in CONTENT_CAUSES for parcel in view.fulfillments.values() for check in parcel.checks)
-    return f"{parcel_revision(view, number)}/{changes}"
+    collect = printouts.current_printout(view, number, "slip").collect
+    return f"{parcel_revision(view, number)}/{changes}" + (f"/{collect}" if collect else "")
 
 
 def _record_answer(view: OrderView, number: int, revision: str, context: CommandContext) -> Changes:
@@ -222,6 +253,9 @@ def _record_answer(view: OrderView, number: int, revision: str, context: Command
     if change_to_check(view, number):
         packed = ParcelPacked(units=parcel.units, by=context.actor, at=context.now)
         changes += _record_box(view, number, packed, context)
+    if old := printouts.old_printouts(view, number):
+        discarded = PrintoutsDiscarded(printouts=old, by=context.actor, at=context.now)
+        changes += on_fulfillment(view, number, Record(event=discarded))
     for other in replaced_parcels(view, number):
         changes += _record_box(view, other, ParcelUnpacked(by=context.actor, at=context.now), context)
     return changes

@@ -1,5 +1,6 @@
 """Query the pick list: the parcels that a warehouse has to ship, with contents, addresses and due times."""
 
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -16,15 +17,20 @@ from orderwright.application.shipping.barcodes import find_parcel
 from orderwright.application.stock.products import ProductQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.fulfillment import Document
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery, payment_on_delivery
-from orderwright.domain.process.shipping.surplus import owed_surplus
+from orderwright.domain.process.shipping import printouts
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 PAGE = 100
+_PAPER_DOCUMENTS: tuple[Document, ...] = ("label", "slip")
+_DOCUMENTS: tuple[Document, ...] = (*_PAPER_DOCUMENTS, "address")
 
 
 class PickListEntry(NamedTuple):
@@ -32,7 +38,8 @@ class PickListEntry(NamedTuple):
 
     `bundles` holds the same for the parcel's bundles, followed by the line numbers of their components in `goods`.
     `texts` holds (line, SKU, personalization). A bundle's text is on the bundle's line. For `change`, see
-    `change_to_check`.
+    `change_to_check`. `reprint` says which outdated documents to replace. `printed` names the documents whose current
+    version was downloaded, and `unprinted` those that the parcel still needs.
     """
 
     order_id: str
@@ -51,6 +58,19 @@ class PickListEntry(NamedTuple):
     gift_message: str = ""
     change: str = ""
     payment: PaymentOnDelivery | None = None
+    reprint: str = ""
+    printed: Sequence[Document] = ()
+    unprinted: Sequence[Document] = ()
+
+
+class ParcelToPull(NamedTuple):
+    """A printed parcel that must not ship. `contents` are the units that staff may have picked for it."""
+
+    order_id: str
+    parcel: int
+    warehouse: str
+    reason: str
+    contents: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,24 +81,44 @@ class PickListQuery:
     products: ProductQuery
 
     def waiting(
-        self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False, ready: bool = False
+        self,
+        *,
+        warehouse: str | None = None,
+        limit: int = 50,
+        personal_data: bool = False,
+        ready: bool = False,
+        unprinted: Document | None = None,
     ) -> Iterator[PickListEntry]:
         """Yield parcels, oldest first. Those that must not ship are skipped even if workers or the read model lag.
 
-        With `ready`, yield the parcels that customers can collect instead of those to pick.
+        With `ready`, yield the parcels that customers can collect instead of those to pick. With `unprinted`, yield
+        only those for which that document is still to be printed.
         """
         keys = self.keys() if personal_data else REDACTED
         after = (0, 0)
         while limit > 0 and (
-            page := self.models.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE), ready=ready)
+            page := self.models.picking(
+                warehouse=warehouse, after=after, limit=PAGE if unprinted else min(limit, PAGE), ready=ready
+            )
         ):
             views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
             for order_id, number, _ in page:
                 view = views[order_id]
-                if is_listed(view, number, ready=ready):
+                is_wanted = unprinted is None or printouts.awaits_printing(view, number, unprinted)
+                if limit > 0 and is_wanted and is_listed(view, number, ready=ready):
                     yield pick_list_entry(view, number, keys)
                     limit -= 1
             after = (page[-1][2], page[-1][1])
+
+    def to_pull(self, *, warehouse: str | None = None) -> list[ParcelToPull]:
+        """Return the printed parcels that must not ship, oldest first. Each has a needs-attention item."""
+        items = self.models.attention(Kind.PARCEL_CHECK, limit=sys.maxsize, after=None, stalled=False)
+        order_ids = list(dict.fromkeys(item.order_id for item in reversed(items)))
+        parcels: list[ParcelToPull] = []
+        for start in range(0, len(order_ids), PAGE):
+            for view in read_views(self.store, order_ids[start : start + PAGE]):
+                parcels += parcels_to_pull(view)
+        return [parcel for parcel in parcels if warehouse in {None, parcel.warehouse}]
 
     def scan(self, barcode: str) -> tuple[str, int] | None:
         """Return the shop's order ID and the parcel number for a packing slip's barcode, or None."""
@@ -104,26 +144,12 @@ def is_listed(view: OrderView, number: int, *, ready: bool = False) -> bool:
     return parcel.picking and parcel.ready_for_pickup == ready and not reason_not_to_ship(view, number)
 
 
-def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - one case per reason
-    """Return why a parcel must stay in the warehouse, or an empty string."""
-    parcel = view.fulfillments[number]
-    if parcel.handed_over:
-        return ""
-    if parcel.stood_down:
-        return "the parcel was cancelled"
-    if view.order.cancelling:
-        return "the order is being cancelled"
-    if view.order.editing:
-        return "the order is being edited"
-    if view.order.awaits_added_units:
-        return "the units that an edit added are not allocated yet"
-    if view.order.is_incomplete():
-        return "the order ships complete, and some units are missing"
-    if owed_surplus(view):
-        return "its goods may have left in another parcel"
-    if parcel.outdated or (parcel.tracking and parcel.address != view.order.address):
-        return f"the {'contents have' if parcel.outdated else 'address has'} changed, so the parcel needs a new label"
-    return "the order is on hold" if view.order.holds else ""
+def parcels_to_pull(view: OrderView) -> Iterator[ParcelToPull]:
+    """Yield the order's printed parcels that must not ship."""
+    for number, parcel in view.fulfillments.items():
+        if reason := printouts.reason_to_pull(view, number):
+            contents = format_units(parcel.packed or parcel.units or parcel.last_units)
+            yield ParcelToPull(decode_id(view.order_id), number, parcel.warehouse(), reason, contents)
 
 
 def change_to_check(view: OrderView, number: int) -> str:
@@ -180,6 +206,9 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         gift_message=person.gift_message if person else "",
         change=change_to_check(view, number),
         payment=payment_on_delivery(view, number),
+        reprint=printouts.reprint_instruction(view, number),
+        printed=[document for document in _DOCUMENTS if printouts.is_printed(view, number, document)],
+        unprinted=[document for document in _PAPER_DOCUMENTS if printouts.awaits_printing(view, number, document)],
     )
 
 

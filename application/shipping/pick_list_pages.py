@@ -23,7 +23,7 @@ from orderwright.application.shipping.pick_list import (
     packing_entry,
     pick_list_entry,
 )
-from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.fulfillment import Document, Fulfillment
 from orderwright.domain.order.events import Service
 from orderwright.domain.process.core.order_view import OrderView
 
@@ -44,6 +44,7 @@ class PickListFilter:
     personalized: bool | None = None
     packed: bool | None = None
     due_before: datetime | None = None
+    unprinted: Document | None = None
 
 
 class ListedParcel(NamedTuple):
@@ -74,6 +75,7 @@ class _Keys(NamedTuple):
     skus: frozenset[str]
     personalized: bool
     packed: bool
+    unprinted: Sequence[Document]
 
     def matches(self, wanted: PickListFilter) -> bool:
         return (
@@ -81,6 +83,7 @@ class _Keys(NamedTuple):
             and wanted.service in {None, self.service}
             and wanted.personalized in {None, self.personalized}
             and wanted.packed in {None, self.packed}
+            and wanted.unprinted in {None, *self.unprinted}
             and (wanted.due_before is None or 0 < self.due < wanted.due_before.timestamp())
             and (wanted.sku is None or wanted.sku.casefold() in self.skus)
         )
@@ -170,6 +173,7 @@ class PickListPages:
             skus=frozenset(map(str.casefold, [item[1] for item in entry.goods] + [item[1] for item in entry.bundles])),
             personalized=bool(entry.texts or entry.gift_message),
             packed=packing(view.fulfillments[number]) == "packed",
+            unprinted=entry.unprinted,
         )
 
     def _parcel(self, view: OrderView, number: int, *, reveal: bool) -> ListedParcel:

@@ -29,6 +29,7 @@ from orderwright.domain.fulfillment.events import CheckRequested as CheckRequest
 from orderwright.domain.fulfillment.events import ContentsConfirmed as ContentsConfirmed
 from orderwright.domain.fulfillment.events import Delivered as Delivered
 from orderwright.domain.fulfillment.events import DeliveryWithdrawn as DeliveryWithdrawn
+from orderwright.domain.fulfillment.events import Document as Document
 from orderwright.domain.fulfillment.events import Fate as Fate
 from orderwright.domain.fulfillment.events import FulfillmentCreated as FulfillmentCreated
 from orderwright.domain.fulfillment.events import FulfillmentEvent as FulfillmentEvent
@@ -45,11 +46,14 @@ from orderwright.domain.fulfillment.events import LabelStarted as LabelStarted
 from orderwright.domain.fulfillment.events import LabelVoided as LabelVoided
 from orderwright.domain.fulfillment.events import ParcelDetailsSet as ParcelDetailsSet
 from orderwright.domain.fulfillment.events import ParcelPacked as ParcelPacked
+from orderwright.domain.fulfillment.events import ParcelPrinted as ParcelPrinted
 from orderwright.domain.fulfillment.events import ParcelUnpacked as ParcelUnpacked
 from orderwright.domain.fulfillment.events import PickAccepted as PickAccepted
 from orderwright.domain.fulfillment.events import PickRefused as PickRefused
 from orderwright.domain.fulfillment.events import PickStarted as PickStarted
 from orderwright.domain.fulfillment.events import PickWithdrawn as PickWithdrawn
+from orderwright.domain.fulfillment.events import Printout as Printout
+from orderwright.domain.fulfillment.events import PrintoutsDiscarded as PrintoutsDiscarded
 from orderwright.domain.fulfillment.events import ReadyForPickup as ReadyForPickup
 from orderwright.domain.fulfillment.events import Sender as Sender
 from orderwright.domain.fulfillment.events import SentAnyway as SentAnyway
@@ -67,6 +71,7 @@ from orderwright.domain.fulfillment.events import UnitsRestored as UnitsRestored
 from orderwright.domain.fulfillment.events import UnitsSplitOff as UnitsSplitOff
 from orderwright.domain.fulfillment.events import UnitsTakenOut as UnitsTakenOut
 from orderwright.domain.fulfillment.picking import RecordPick as RecordPick
+from orderwright.domain.fulfillment.picking import RecordPrint as RecordPrint
 from orderwright.domain.fulfillment.picking import RecordStandDown as RecordStandDown
 from orderwright.domain.fulfillment.picking import ReportReady as ReportReady
 from orderwright.domain.fulfillment.picking import ReportShipped as ReportShipped

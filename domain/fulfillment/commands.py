@@ -147,6 +147,7 @@ class Record(FulfillmentCommand, frozen=True, kw_only=True):
         | events.LabelOutdated
         | events.ParcelPacked
         | events.ParcelUnpacked
+        | events.PrintoutsDiscarded
     )
 
     def decide(self, parcel: Fulfillment) -> Events:

@@ -3,6 +3,7 @@
 from datetime import datetime
 from typing import Literal
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
@@ -18,12 +19,32 @@ UNTRACKED = "untracked"  # the `HandedOver.scan_id` of a shipment without a trac
 Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
 
-CheckCause = Literal["shortage", "removal", "addition", "delay", "count", "deduction", "undeducted"]
+CheckCause = Literal["shortage", "removal", "addition", "delay", "count", "deduction", "undeducted", "label"]
 """Why a person must check a parcel or the stock. See `CheckRequested`."""
+
+Document = Literal["label", "slip", "address"]
+"""What staff work from: a shipping label, a packing slip, or an address that was exported for a carrier's portal."""
 
 Sender = Literal["carrier", "service", "person", "customer", "service_pickup"]
 """How a parcel is dispatched: by a call to the carrier, by a warehouse service, by staff, or as a store pickup that
 staff (`customer`) or a warehouse service (`service_pickup`) prepares."""
+
+
+class Printout(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One version of a parcel's document. A field keeps its default if the document does not depend on it.
+
+    `label` and `address` are `ordinal` and `address` of `LabelStarted`. `collect` is the amount to collect on delivery,
+    in minor units.
+    """
+
+    document: Document
+    label: int = 0
+    address: int = 0
+    units: tuple[Units, ...] = ()
+    collect: int = 0
+
+    def name(self) -> str:
+        return {"label": "label", "slip": "packing slip", "address": "exported address"}[self.document]
 
 
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -82,7 +103,7 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
 
     `voidable` is true if staff can void the label directly at the shipping provider. `paper_forms` is the number of
     customs forms that the provider did not file electronically, and that staff must print. `lacks_file` is true if a
-    status lookup found the purchase but returned no label file.
+    status lookup or an operator confirmed the purchase, so that Orderwright has no label file.
     """
 
     SCHEMA = 5
@@ -187,6 +208,31 @@ class PickRefused(TimelineEvent, frozen=True, kw_only=True):
         return f"pick rejected by the warehouse ({self.code})"
 
 
+class ParcelPrinted(TimelineEvent, frozen=True, kw_only=True):
+    """A version of one of the parcel's documents was downloaded, so staff may have it on paper.
+
+    Another download of the same version records no event, unless staff have discarded it since.
+    """
+
+    printout: Printout
+    by: str
+    at: datetime
+
+    def _summary(self) -> str:
+        return "address exported" if self.printout.document == "address" else f"{self.printout.name()} printed"
+
+
+class PrintoutsDiscarded(TimelineEvent, frozen=True, kw_only=True):
+    """The packer confirmed that these outdated documents are neither on nor in the parcel's box."""
+
+    printouts: tuple[Printout, ...]
+    by: str
+    at: datetime
+
+    def _summary(self) -> str:
+        return f"outdated {' and '.join(dict.fromkeys(item.name() for item in self.printouts))} discarded"
+
+
 class ParcelPacked(TimelineEvent, frozen=True, kw_only=True):
     """Staff packed the parcel, and its box contains exactly `units`. This replaces any earlier record."""
 
@@ -199,7 +245,10 @@ class ParcelPacked(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ParcelUnpacked(TimelineEvent, frozen=True, kw_only=True):
-    """Staff emptied the parcel's box and put its units back, or the parcel was recorded as packed by mistake."""
+    """Staff emptied the parcel's box and put its units back, or the parcel was recorded as packed by mistake.
+
+    Staff also discarded its printed documents.
+    """
 
     by: str
     at: datetime
@@ -324,6 +373,7 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
     - `count`: a write-off of this quantity may come from a count that missed packed parcels, such as this one.
     - `deduction`: they shipped after their allocation ended, so the stock may have been corrected twice.
     - `undeducted`: they shipped, but were not deducted, because the recorded stock belongs to other parcels.
+    - `label`: they shipped, and nobody had confirmed that the parcel's outdated documents were replaced.
     """
 
     cause: CheckCause
@@ -596,6 +646,8 @@ FulfillmentEvent = (
     | PickStarted
     | PickAccepted
     | PickRefused
+    | ParcelPrinted
+    | PrintoutsDiscarded
     | ParcelPacked
     | ParcelUnpacked
     | ReadyForPickup

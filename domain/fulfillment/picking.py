@@ -75,6 +75,18 @@ class WithdrawPick(commands.TimedCommand, frozen=True, kw_only=True):
         return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
 
 
+class RecordPrint(commands.TimedCommand, frozen=True, kw_only=True):
+    """Record that a document is being handed out. It may already be outdated, if a change came after it was read."""
+
+    printout: events.Printout
+    by: str
+
+    def decide(self, parcel: Fulfillment) -> commands.Events:
+        if parcel.has_left() or self.printout in parcel.printouts:
+            return []
+        return [events.ParcelPrinted(printout=self.printout, by=self.by, at=self.at)]
+
+
 class SplitOff(commands.TimedCommand, frozen=True, kw_only=True):
     """Remove units from the parcel to ship them separately. At least one unit must remain."""
 

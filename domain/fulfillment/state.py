@@ -59,6 +59,9 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     due: datetime | None = None  # the deadline for shipping or for a store pickup
     leaving: bool = False  # the warehouse service could not cancel the pick
 
+    # The documents that were downloaded, and that staff have not discarded
+    printouts: tuple[events.Printout, ...] = ()
+
     # Packing, as staff last recorded it. The record stays when the parcel changes, ships or is cancelled.
     packed: tuple[Units, ...] = ()  # empty if the parcel was never packed, or was unpacked
     packed_for: tuple[int, int] = (0, 0)  # the values of `labels` and `address` at that time
@@ -188,10 +191,13 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         planned = () if self.stood_down or self.accepted else self.units
         return add_units(planned, self.removed) or self.units
 
+    def is_for_staff(self) -> bool:
+        """Return whether the shop's own staff pack the parcel."""
+        return self.created is not None and self.created.sender in {"person", "customer"}
+
     def may_be_packed(self) -> bool:
         """Return whether staff may have packed the unshipped parcel, because it has a label or was on the pick list."""
-        by_staff = self.created is not None and self.created.sender in {"person", "customer"}
-        return by_staff and bool(self.picks or self.tracking) and not self.has_left()
+        return self.is_for_staff() and bool(self.picks or self.tracking) and not self.has_left()
 
     def needs_repacking(self) -> bool:
         """Return whether the parcel changed or was cancelled after it was packed, and is still in the warehouse."""
@@ -236,11 +242,15 @@ def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillm
             return replace(parcel, open="pick", open_key=key, open_since=at, picks=ordinal, due=due, address=address)
         case events.PickAccepted():
             return replace(parcel, open=None, picking=True, picking_since=event.at, pick=event.reference)
+        case events.ParcelPrinted():
+            return replace(parcel, printouts=(*parcel.printouts, event.printout))
+        case events.PrintoutsDiscarded():
+            return replace(parcel, printouts=tuple(item for item in parcel.printouts if item not in event.printouts))
         case events.ParcelPacked():
             packed_for = (parcel.labels, parcel.address)
             return replace(parcel, packed=event.units, packed_for=packed_for, repacked=len(parcel.checks))
         case events.ParcelUnpacked():
-            return replace(parcel, packed=(), repacked=len(parcel.checks))
+            return replace(parcel, packed=(), printouts=(), repacked=len(parcel.checks))
         case events.ReadyForPickup():
             return _apply_ready(parcel, event)
 
@@ -399,6 +409,7 @@ def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Ful
             intact=event.apply_to(parcel.intact),
             last_units=event.apply_to(parcel.last_units),
         )
+    printouts = tuple(replace(item, units=event.apply_to(item.units)) for item in parcel.printouts)
     details = parcel.details
     if details:  # a new line inherits the customs data of the old one
         customs = {entry.line: entry for entry in details.customs}
@@ -410,6 +421,7 @@ def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Ful
         parcel,
         units=event.apply_to(parcel.units),
         ready_units=event.apply_to(parcel.ready_units),
+        printouts=printouts,
         details=details,
         outdated=parcel.outdated or event.outdates_label,
     )

@@ -268,7 +268,8 @@ class Queries:
         """Return the builder of label and packing slip files, which reports each access to `log_data_access`."""
         from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
-        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access, self._settings)
+        store = self._storage.store()
+        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access, self._settings, store)
 
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]

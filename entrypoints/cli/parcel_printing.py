@@ -1,5 +1,6 @@
 """`orderwright parcels labels`, `forms` and `slips`: save labels, customs forms or packing slips as one file."""
 
+import shlex
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,6 +30,9 @@ Warehouse = Annotated[
     str | None, typer.Option(help="print documents only for the parcels that are waiting to ship from this warehouse")
 ]
 File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
+Unprinted = Annotated[
+    bool, typer.Option("--unprinted", help="omit the parcels whose current version was already downloaded")
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,11 +44,11 @@ class PrintOptions:
 
 
 @command(app, "labels")
-def labels(cli: Cli, options: PrintOptions) -> int:
+def labels(cli: Cli, options: PrintOptions, *, unprinted: Unprinted = False) -> int:
     """Save shipping labels as one printable file, and list the parcels that have no label.
 
     An order ID selects the order's unshipped parcels, or all its parcels if none is left to ship. Exits with code 4 if
-    the file is incomplete, and with code 3 if no file was written.
+    the file is incomplete, and with code 3 if no file was written. The parcels in the file count as printed.
 
     PDF labels keep the carrier's page sizes. PNG labels become a black-and-white PDF whose short side is 4 inches,
     unless the image specifies 150 dpi or more. Send ZPL labels to the printer as raw data. SVG labels become a
@@ -52,7 +56,7 @@ def labels(cli: Cli, options: PrintOptions) -> int:
 
     In a PDF file, a parcel's paper customs forms follow its label. Otherwise, print them with `parcels forms`.
     """
-    return _save(cli, "labels", options)
+    return _save(cli, "labels", options, unprinted=unprinted)
 
 
 @command(app, "forms")
@@ -62,9 +66,9 @@ def forms(cli: Cli, options: PrintOptions) -> int:
 
 
 @command(app, "slips")
-def slips(cli: Cli, options: PrintOptions) -> int:
+def slips(cli: Cli, options: PrintOptions, *, unprinted: Unprinted = False) -> int:
     """Save packing slips as one printable HTML file."""
-    return _save(cli, "slips", options)
+    return _save(cli, "slips", options, unprinted=unprinted)
 
 
 def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
@@ -86,7 +90,7 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
     cli.echo(f"wrote {file}")
 
 
-def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
+def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False) -> int:
     from orderwright.application.shipping.batch_types import Selection
     from orderwright.entrypoints.bootstrap.web import api_backend
 
@@ -95,7 +99,11 @@ def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
     if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):
         orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]
     selection = Selection(
-        orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=options.warehouse
+        orders=orders,
+        parcels=parcels,
+        pick_list=not (orders or parcels),
+        warehouse=options.warehouse,
+        unprinted=unprinted,
     )
     with cli.runtime() as runtime:
         print_batches = api_backend(runtime).print_batches()
@@ -107,13 +115,19 @@ def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
         reason = ": the pick list has nothing to print; to print specific orders, pass their IDs"
         cli.echo("no file was written" + ("" if batch.skipped else reason))
         return REFUSED  # a script must not go on to print an older file
-    write_document(cli, batch.content, batch.media_type, options.file, default_name=kind)
+    try:
+        write_document(cli, batch.content, batch.media_type, options.file, default_name=kind)
+    except (CommandRefused, OSError):
+        if unprinted:
+            again = shlex.join(word for name in batch.parcels for word in ("--parcel", name))
+            cli.echo(f"the parcels already count as printed; to get them, run: orderwright parcels {kind} {again}")
+        raise
     if batch.forms_left_out:
         left_out = ", ".join(batch.forms_left_out)
         cli.echo(f"the file lacks the paper customs forms of {left_out}; print them with `orderwright parcels forms`")
     if batch.has_more:
         cli.echo(
-            "the pick list has more parcels than fit in one batch; to print the rest, either pass the remaining "
-            "order IDs, or mark this batch as shipped and run the command again"
+            "the pick list has more parcels than fit in one batch; to print the rest, print this file, and then run "
+            + ("the command with the remaining order IDs" if kind == "forms" else "the command with --unprinted")
         )
     return PARTIAL if batch.skipped or batch.has_more or batch.forms_left_out else OK

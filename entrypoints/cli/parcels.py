@@ -1,6 +1,7 @@
 """`orderwright parcels`: list the parcels to pick, mark them as shipped, and report missing units."""
 
 import re
+import shlex
 from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -16,7 +17,7 @@ from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, exe
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.shipping.batch_shipping import PlannedShipment
-    from orderwright.application.shipping.pick_list import PickListEntry
+    from orderwright.application.shipping.pick_list import ParcelToPull, PickListEntry
     from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery
     from orderwright.domain.values import Address
 
@@ -26,6 +27,7 @@ Number = Annotated[
     int | None, typer.Option("--parcel", help="parcel number; required if the order has more than one parcel")
 ]
 COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due", "special"]
+PULL_COLUMNS = ["order_id", "parcel", "warehouse", "contents", "reason"]
 
 
 @command(app, "list", data=True)
@@ -36,17 +38,37 @@ def list_parcels(
     ready: Annotated[
         bool, typer.Option("--ready", help="list parcels that are ready for the customer to pick up at a store")
     ] = False,
+    to_pull: Annotated[
+        bool, typer.Option("--to-pull", help="list printed parcels that must not ship, until you unpack them")
+    ] = False,
     warehouse: Annotated[str | None, typer.Option(help="list only parcels from this warehouse")] = None,
     limit: Annotated[int, typer.Option(help="maximum number of parcels to list", min=1, max=100_000)] = 50,
 ) -> None:
-    """List the parcels to pick and ship, oldest first."""
+    """List the parcels to pick and ship, oldest first, and warn of printed parcels that must not ship."""
     del to_pick
+    if to_pull and ready:
+        raise Usage("specify either --to-pull or --ready")
     with cli.runtime() as runtime:
-        entries = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True, ready=ready)
-        rows = (_row(entry, cli.output_format == "table") for entry in entries)
-        count = cli.rows(rows, COLUMNS, empty="nothing is ready for pickup" if ready else "nothing to pick")
+        query = runtime.queries.pick_list
+        stopped = query.to_pull(warehouse=warehouse)
+        if to_pull:
+            count = cli.rows((parcel._asdict() for parcel in stopped[:limit]), PULL_COLUMNS, empty="nothing to pull")
+        else:
+            entries = query.waiting(warehouse=warehouse, limit=limit, personal_data=True, ready=ready)
+            rows = (_row(entry, cli.output_format == "table") for entry in entries)
+            count = cli.rows(rows, COLUMNS, empty="nothing is ready for pickup" if ready else "nothing to pick")
+            _warn_to_pull(cli, stopped)
     if count == limit:
         cli.echo(f"showing the first {limit} parcels; increase --limit to show more")
+
+
+def _warn_to_pull(cli: Cli, parcels: "list[ParcelToPull]") -> None:
+    for parcel in parcels:
+        unpack = shlex.join([parcel.order_id, "--parcel", str(parcel.parcel)])
+        cli.echo(
+            f"DO NOT SHIP {parcel.order_id} parcel {parcel.parcel}: {parcel.reason}; discard its printed label and "
+            f"slip, put back its units, and run: orderwright parcels unpack {unpack}"
+        )
 
 
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
@@ -76,6 +98,7 @@ def _payment(payment: "PaymentOnDelivery | None") -> dict[str, Any] | None:
 def _special(entry: "PickListEntry") -> str:
     """Describe what the packer must not overlook."""
     parts = [f"CHANGED: if it is packed, {entry.change}"] if entry.change else []
+    parts += [f"CHANGED: {entry.reprint}"] if entry.reprint else []
     parts += [entry.payment.instruction] if entry.payment else []
     parts += ["EXPRESS"] if entry.service == "express" else []
     parts += [f"BUNDLE {quantity} x {sku}" for _, sku, _, quantity, _ in entry.bundles]
@@ -122,6 +145,14 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     correct: Annotated[
         bool, typer.Option("--correct", help="replace the tracking number or carrier of a parcel that has shipped")
     ] = False,
+    confirm: Annotated[
+        str,
+        typer.Option(
+            help="confirm that a changed parcel has its current contents and no old label; a batch that skips the "
+            "parcel prints the value",
+            metavar="REVISION",
+        ),
+    ] = "",
 ) -> int:
     """Report parcels as shipped. Workers then charge and notify the customers, and track the parcels.
 
@@ -129,22 +160,23 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     parcel, such as a held or cancelled one, prints the reason, and exits with code 4, or 3 if it skipped them all.
     With one order, it records what you report, even for a held or cancelled parcel.
     """
-    from orderwright.application.shipping.commands import ShipParcel
+    from orderwright.application.shipping.packing import ShipCheckedParcel
 
     orders = [checked_id(text) for text in order_id or ()]
     if bool(orders) == (file is not None):
         raise Usage("specify either ORDER, once or several times, or --file")
     if len(orders) != 1:
-        if parcel is not None or tracking or line or correct:
-            raise Usage("--parcel, --tracking, --line and --correct need exactly one ORDER")
+        if parcel is not None or tracking or line or correct or confirm:
+            raise Usage("--parcel, --tracking, --line, --correct and --confirm need exactly one ORDER")
         return _ship_batch(cli, orders, file, carrier)
-    request = ShipParcel(
+    request = ShipCheckedParcel(
         orders[0],
         parcel=parcel,
         tracking=tracking,
         carrier=carrier,
         lines=parse_lines(line),
         correct=correct,
+        answered=confirm,
     )
     return execute(cli, request)
 
@@ -167,6 +199,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
             effects.append(result.effect)
             return result
 
+        _warn_to_pull(cli, runtime.queries.pick_list.to_pull())
         code = execute_rows(
             cli,
             shipper.plan(shipments),
@@ -286,7 +319,7 @@ def short(
 
 @command(app, "unpack", options=WRITE_OPTIONS)
 def unpack(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
-    """Report that a packed parcel's box is empty and its units are back on the shelf."""
+    """Report that a parcel's box is empty, its units are back on the shelf, and its label and slip are discarded."""
     from orderwright.application.shipping.packing import UnpackParcel
 
     return execute(cli, UnpackParcel(checked_id(order_id), parcel=parcel))

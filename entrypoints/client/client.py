@@ -357,15 +357,21 @@ class Client:
         return self._call(bundles.remove_bundle, sku=sku)
 
     def print_labels(
-        self, *order_ids: str, parcels: Iterable[str] = (), pick_list: bool = False, warehouse: str | None = None
+        self,
+        *order_ids: str,
+        parcels: Iterable[str] = (),
+        pick_list: bool = False,
+        warehouse: str | None = None,
+        unprinted: bool = False,
     ) -> PrintBatch:
-        """Get one file with the shipping labels of up to 200 parcels. The access is logged.
+        """Get one file with the shipping labels of up to 200 parcels. Logs the access and records the print.
 
         Args:
             *order_ids: Select each order's unshipped parcels, or all its parcels if none is left to ship.
             parcels: Select single parcels, such as `WEB-2001/2`.
             pick_list: Select the oldest parcels on the pick list instead.
             warehouse: Restrict the pick list to one warehouse.
+            unprinted: Omit the parcels whose current version was already downloaded.
 
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.
@@ -378,18 +384,25 @@ class Client:
             parcel=list(parcels),
             pick_list=pick_list,
             warehouse=warehouse,
+            unprinted=unprinted,
         )
 
     def print_slips(
-        self, *order_ids: str, parcels: Iterable[str] = (), pick_list: bool = False, warehouse: str | None = None
+        self,
+        *order_ids: str,
+        parcels: Iterable[str] = (),
+        pick_list: bool = False,
+        warehouse: str | None = None,
+        unprinted: bool = False,
     ) -> PrintBatch:
-        """Get one HTML file with the packing slips of up to 200 parcels. The access is logged.
+        """Get one HTML file with the packing slips of up to 200 parcels. Logs the access and records the print.
 
         Args:
             *order_ids: Select each order's unshipped parcels, or all its parcels if none is left to ship.
             parcels: Select single parcels, such as `WEB-2001/2`.
             pick_list: Select the oldest parcels on the pick list instead.
             warehouse: Restrict the pick list to one warehouse.
+            unprinted: Omit the parcels whose current version was already downloaded.
 
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.
@@ -402,6 +415,7 @@ class Client:
             parcel=list(parcels),
             pick_list=pick_list,
             warehouse=warehouse,
+            unprinted=unprinted,
         )
 
     def wait_for(

@@ -37,11 +37,14 @@ from orderwright.domain.fulfillment.events import LabelStarted as LabelStarted
 from orderwright.domain.fulfillment.events import LabelVoided as LabelVoided
 from orderwright.domain.fulfillment.events import ParcelDetailsSet as ParcelDetailsSet
 from orderwright.domain.fulfillment.events import ParcelPacked as ParcelPacked
+from orderwright.domain.fulfillment.events import ParcelPrinted as ParcelPrinted
 from orderwright.domain.fulfillment.events import ParcelUnpacked as ParcelUnpacked
 from orderwright.domain.fulfillment.events import PickAccepted as PickAccepted
 from orderwright.domain.fulfillment.events import PickRefused as PickRefused
 from orderwright.domain.fulfillment.events import PickStarted as PickStarted
 from orderwright.domain.fulfillment.events import PickWithdrawn as PickWithdrawn
+from orderwright.domain.fulfillment.events import Printout as Printout
+from orderwright.domain.fulfillment.events import PrintoutsDiscarded as PrintoutsDiscarded
 from orderwright.domain.fulfillment.events import ReadyForPickup as ReadyForPickup
 from orderwright.domain.fulfillment.events import SentAnyway as SentAnyway
 from orderwright.domain.fulfillment.events import ShipmentAccepted as ShipmentAccepted

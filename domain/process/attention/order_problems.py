@@ -31,7 +31,7 @@ from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_num
 from orderwright.domain.process.returns import attention as returns
 from orderwright.domain.process.returns import compensation_advice
 from orderwright.domain.process.shipping import attention as shipping
-from orderwright.domain.process.shipping import goods_checks
+from orderwright.domain.process.shipping import goods_checks, printouts
 from orderwright.domain.process.shipping.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.shops import attention as shops
 from orderwright.domain.process.shops.changes import open_conflicts
@@ -136,11 +136,21 @@ def _check_items(view: OrderView) -> Iterator[Item]:
                 action=advice,
                 actions=actions,
             )
+        elif reason := printouts.reason_to_pull(view, number):
+            problem, advice, actions = goods_checks.explain_pulling(view, number, reason)
+            yield Item(
+                kind=Kind.PARCEL_CHECK,
+                key=f"check-{number}-printed",
+                tag=f"pull parcel {number}",
+                problem=problem,
+                action=advice,
+                actions=actions,
+            )
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
                 problem, advice, actions = goods_checks.explain(view, check)
                 advice, actions = compensation_advice.for_check(view, advice, actions)
-                is_about_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
+                is_about_parcel = check.request.cause in {"shortage", "removal", "addition", "delay", "label"}
                 yield Item(
                     kind=Kind.PARCEL_CHECK if is_about_parcel else Kind.STOCK_CHECK,
                     key=check.key,

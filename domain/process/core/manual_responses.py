@@ -40,7 +40,7 @@ def refunded(view: OrderView, _key: JobKey, reference: str, _context: Context) -
 
 def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     cost = view.money(0)  # stands for an unknown cost
-    return outside.LabelBought(tracking=reference, carrier=MANUAL, cost=cost)
+    return outside.LabelWithoutFile(tracking=reference, carrier=MANUAL, cost=cost)
 
 
 def return_label(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:

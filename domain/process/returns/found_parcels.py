@@ -78,7 +78,8 @@ def _has_arrived(view: OrderView, item: Return) -> bool:
     parcel = view.fulfillments[claim.parcel]
     if not (parcel.undelivered_at and parcel.delivered_at):
         return False
-    is_for_missing_contents = bool(parcel.checks) and claim.at < parcel.undelivered_at
+    has_goods_check = any(check.cause != "label" for check in parcel.checks)
+    is_for_missing_contents = has_goods_check and claim.at < parcel.undelivered_at
     return claim.at <= parcel.delivered_at and not is_for_missing_contents
 
 

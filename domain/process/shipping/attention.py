@@ -89,7 +89,7 @@ def label_file_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.LABEL_FILE,
                 key=key,
                 tag=f"parcel {number} has no label file",
-                problem=f"The label of parcel {number} was bought, but the carrier's status lookup returned no file",
+                problem=f"The label of parcel {number} was bought, but Orderwright did not receive its file",
                 action="Print the label at the carrier, or ship the parcel with another label.",
                 actions=(Action(ActionName.SHOW_ORDER, view.order_id), dismiss_action(view, key)),
             )

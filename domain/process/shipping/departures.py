@@ -34,6 +34,7 @@ from orderwright.domain.process.core.context import (
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
+from orderwright.domain.process.shipping.printouts import may_leave_with_old_label
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, by_sku, common_units, subtract_units, take_sku
@@ -77,6 +78,8 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     if has_allocation:
         changes += deduct_allocated(view, number, context)
         changes += _release_label_hold(view, number, by, context)
+    if may_leave_with_old_label(view, number, tracking):
+        changes += request_check(view, number, "label", parcel.units, context)
     if unplanned and not parcel.is_untracked():
         changes += _deduct_unplanned(view, number, unplanned, by, context)
 

@@ -24,6 +24,7 @@ from orderwright.domain.process.core.check_requests import (
     total_units,
 )
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.printouts import describe_printouts, is_on_paper
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
 from orderwright.domain.stock import StockEvent
 from orderwright.domain.stock.counts import has_doubtful_write_off
@@ -88,20 +89,36 @@ def shipping_notice(view: OrderView, number: int) -> str:
         notices.append(Text(f"parcel {number} was last packed with other units: ", format_units(parcel.packed)))
     elif parcel.has_old_label():
         notices.append(f"the label or address of parcel {number} was replaced after it was packed")
+    if questioned_units(view, number, "label"):
+        notices.append(f"parcel {number} changed after it was printed, so it may carry an old label")
+    for other, cancelled in view.fulfillments.items():
+        if cancelled.stood_down and is_on_paper(cancelled):
+            notices.append(f"parcel {other} was cancelled after it was printed, so check that its box has not left")
     if view.order.holds:
         notices.append("the order is on hold")
     return join("; ", notices)
 
 
 def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
-    """Name the packed parcels that a change to these units can affect. Without units, name all of them."""
+    """Name the packed or printed parcels that a change to these units can affect. Without units, name all of them."""
     notices = []
     for number, parcel in view.fulfillments.items():
-        is_waiting = parcel.packed and not (parcel.has_left() or parcel.stood_down)
         is_affected = not units or common_units(parcel.units, units)
-        if is_waiting and is_affected:
+        if parcel.has_left() or parcel.stood_down or not is_affected:
+            continue
+        if parcel.packed:
             notices.append(f"parcel {number} is already packed, so staff must repack or unpack it if it changes")
+        if is_on_paper(parcel):
+            notices.append(printing_notice(parcel, number))
     return "; ".join(notices)
+
+
+def printing_notice(parcel: Fulfillment, number: int) -> str:
+    """Warn whoever changes or stops a printed parcel."""
+    return (
+        f"parcel {number} is already printed ({describe_printouts(parcel)}); the pick list will warn the packer, but "
+        "ask the warehouse whether the box has left"
+    )
 
 
 def left_with_unknown_contents(view: OrderView) -> list[int]:
@@ -144,14 +161,16 @@ def awaits_packer(view: OrderView, check: Check) -> bool:
 def replaced_parcels(view: OrderView, number: int) -> list[int]:
     """Return the cancelled parcels that the packer of this one answers for.
 
-    A parcel that is recorded as packed, or that lost units to a write-off, has an item of its own.
+    A parcel that is recorded as packed, or that lost units to a write-off, has an item of its own. A printed one is
+    always included, because its documents name the same order.
     """
     warehouse = view.fulfillments[number].warehouse()
     numbers = []
     for other, parcel in view.fulfillments.items():
         is_cancelled_here = parcel.stood_down and not parcel.has_left() and parcel.warehouse() == warehouse
         has_own_item = parcel.packed or questioned_units(view, other, "shortage")
-        if is_cancelled_here and not has_own_item and questioned_units(view, other, "removal"):
+        is_questioned = not has_own_item and questioned_units(view, other, "removal")
+        if is_cancelled_here and (is_questioned or is_on_paper(parcel)):
             numbers.append(other)
     return numbers
 
@@ -160,7 +179,8 @@ def may_have_box(view: OrderView, number: int) -> bool:
     """Return whether staff may have packed a cancelled parcel, and have not answered for all of its units since."""
     parcel = view.fulfillments[number]
     not_asked = subtract_units(parcel.removed, total_units(parcel.checks, "removal"))
-    return parcel.may_be_packed() and bool(parcel.packed or not_asked or questioned_units(view, number, "removal"))
+    is_unanswered = bool(parcel.packed or not_asked or questioned_units(view, number, "removal"))
+    return is_on_paper(parcel) or (parcel.may_be_packed() and is_unanswered)
 
 
 def unbilled_key(view: OrderView, number: int) -> str:
@@ -190,7 +210,7 @@ def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
     return _claimable(view, number, omitted)
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: PLR0911 - one case per cause
+def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause
     """Return the problem, the next step in words, and its actions."""
     number = check.parcel
     parcel = view.fulfillments[number]
@@ -227,6 +247,9 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
                 advice = _LACKING_ACTION.format(remedy=remedy.capitalize())
                 return problem, advice, (*certain_claims, dismiss, *counts)
             return problem, _SHIPPED_ADDITION_ACTION.format(remedy=remedy), (dismiss, *claims, *counts)
+        case "label":
+            problem = Text(f"Parcel {number} has shipped, and may carry a label from before the order changed")
+            return problem, _LABEL_ACTION, (dismiss, Action(ActionName.SHOW_ORDER, view.order_id))
         case "delay":
             problem = Text("A write-off took ", units, " from this order, which now waits for stock")
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
@@ -297,10 +320,7 @@ def _claims(view: OrderView, check: Check) -> list[Action]:
 def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Action, ...]]:
     """Like `explain`, for a parcel that changed or was cancelled after it was recorded as packed."""
     parcel = view.fulfillments[number]
-    actions = (  # no dismissal, because stock counts would keep relying on the outdated record
-        Action(ActionName.UNPACK_PARCEL, view.order_id, parcel=number),
-        Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT),
-    )
+    actions = _box_actions(view, number)
     if parcel.stood_down:
         problem = Text(f"Parcel {number} is packed with ", format_units(parcel.packed), ", but was cancelled")
         return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", actions
@@ -313,8 +333,28 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Act
     return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", actions
 
 
+def explain_pulling(view: OrderView, number: int, reason: str) -> tuple[str, str, tuple[Action, ...]]:
+    """Like `explain`, for a printed parcel that must not ship for this reason."""
+    papers = describe_printouts(view.fulfillments[number])
+    problem = f"Parcel {number} is printed, but must not ship: {reason}"
+    advice = f"Discard its {papers}, put back any picked units, and record it as pulled. {_IF_IT_LEFT}"
+    return problem, advice, _box_actions(view, number)
+
+
+def _box_actions(view: OrderView, number: int) -> tuple[Action, ...]:
+    """Offer no dismissal, because stock counts and the pick list would keep relying on the outdated record."""
+    return (
+        Action(ActionName.UNPACK_PARCEL, view.order_id, parcel=number),
+        Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT),
+    )
+
+
 _IF_IT_LEFT = "If it has left, report all units in it."
 _REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
+_LABEL_ACTION = (
+    "Ask the packer which label is on the box. If its address or amount to collect is wrong, ask the carrier to "
+    "redirect or return the parcel, and correct the tracking number. Then dismiss this item."
+)
 _COUNT_ACTION = (
     "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
 )

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from orderwright.application.orders.order_detail import OrderDetail
-from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
@@ -18,6 +17,7 @@ from orderwright.domain.process.payments.amount_due import due_before_shipping
 from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.surplus import cancelled_surplus
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import by_line

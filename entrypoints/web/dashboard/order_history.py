@@ -141,6 +141,10 @@ class _Story(Formatter):
                 return ""
             case parcels.CheckRequested(cause="removal" | "addition"):
                 return ""  # the edit or cancellation has its own sentence, and so has the packer's answer
+            case parcels.CheckRequested(cause="label"):
+                return "CheckRequested.label"
+            case parcels.ParcelPrinted():
+                return f"ParcelPrinted.{event.printout.document}"
             case parcels.HandedOver() if parcel:
                 return _departure(event, parcel, is_recorded=is_manual or RecoveryChecked in kinds)
             case parcels.Delivered() if parcel and parcels.HandedOver in kinds and not _is_carried(parcel):

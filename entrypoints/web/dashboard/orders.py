@@ -44,6 +44,7 @@ from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import due_before_shipping
 from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_shipping, refundable_units
+from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
@@ -400,10 +401,14 @@ def record_payment(context: RequestContext, order_id: str) -> ViewResult:
     return confirm_on_order(context, command, *_COLLECTIONS[Collection.ELSEWHERE])
 
 
-def address(context: RequestContext, order_id: str) -> Redirect:
-    """Change the shipping address."""
+def address(context: RequestContext, order_id: str) -> ViewResult:
+    """Change the shipping address. That needs confirmation if a parcel is already printed."""
     command = ChangeAddress(order_id, address=parse_address(context.request), note=note(context.request))
-    return _submit(context, command, "Unshipped units will go to the new address.")
+    success = "Unshipped units will go to the new address."
+    if not any(map(is_on_paper, context.order_view(order_id).unshipped_parcels().values())):
+        return _submit(context, command, success)
+    entered = ", ".join(filter(None, (context.request.form.get(name, "").strip() for name in ADDRESS)))
+    return confirm_on_order(context, command, success, "Change the address", details=[entered])
 
 
 def comment(context: RequestContext, order_id: str) -> Redirect:

@@ -23,6 +23,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed
+from orderwright.domain.process.shipping.printouts import reprint_instruction
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number
@@ -85,7 +86,7 @@ def submit(context: RequestContext) -> Page:
             return _page(context, box, "")
         if action == "unpack":
             _execute(context, box, packing.UnpackParcel(box.order_id, parcel=box.number))
-            return _page(context, None, f"{box.name} is recorded as unpacked.")
+            return _page(context, None, f"{box.name} is recorded as unpacked. Discard its label and slip.")
         return _page(context, None, f"{box.name} was put aside.")
     except CommandRefused as error:
         if box and action == "scan":  # the next scan replaces the message, perhaps before the packer has read it
@@ -244,6 +245,7 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"has_changed": revision != box.revision and bool(box.scanned or box.was_packed)}
         data |= {"can_unpack": packing.can_unpack(view, number), "refused": box.refused[-MAX_REFUSED:]}
         data |= {"payment": payment_on_delivery(view, number)}
+        data |= {"has_box": packing.has_recorded_box(view, number), "reprint": reprint_instruction(view, number)}
         question = packing.question_for_packer(view, number)
         if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
             data |= {"question": question, "product_names": product_names(context, question.texts())}
@@ -276,7 +278,7 @@ def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[st
 def _label(context: RequestContext, box: _Box) -> dict[str, str]:
     """Return the type of the label file, or why the parcel has none."""
     try:
-        return {"label_type": context.print_batches().documents.of_parcel(box.order_id, box.number).media_type}
+        return {"label_type": context.print_batches().documents.of_parcel(box.view, box.number).media_type}
     except CommandRefused as error:
         return {"no_label": error.reason}
 

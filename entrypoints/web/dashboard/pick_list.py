@@ -15,9 +15,10 @@ from orderwright.application.commands.result import Status
 from orderwright.application.shipping.batch_shipping import BatchShipper, PlannedShipment, Shipment, describe_totals
 from orderwright.application.shipping.batch_types import check_batch_size, parse_parcel
 from orderwright.application.shipping.pick_list import PickListEntry
-from orderwright.application.shipping.pick_list_pages import SORT_KEYS, PickListFilter, PickListPage
+from orderwright.application.shipping.pick_list_pages import PAGE_SIZE, SORT_KEYS, PickListFilter, PickListPage
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
+from orderwright.domain.fulfillment import Document
 from orderwright.domain.order.events import Service
 from orderwright.domain.text import Text, join
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
@@ -46,13 +47,22 @@ def index(context: RequestContext) -> Page:
             totals[entry.warehouse, sku] += quantity
     ready = list(runtime.queries.pick_list.waiting(warehouse=params.get("warehouse"), limit=MAX_READY, ready=True))
     skus = {sku for _, sku in totals} | {item[1] for entry in ready for item in entry.goods}
+    wanted = _filter(context)
+    labels, slips = runtime.queries.pick_list_pages.counts(
+        replace(wanted, unprinted="label"), replace(wanted, unprinted="slip")
+    )
+    to_pull = runtime.queries.pick_list.to_pull(warehouse=params.get("warehouse"))
+    texts = [parcel.entry.change for parcel in page.parcels] + [parcel.contents for parcel in to_pull]
     data = {
+        "to_pull": to_pull,
+        "unprinted": {"labels": labels, "slips": slips},
+        "page_size": PAGE_SIZE,
         "page": page,
         "parcels": [{**parcel_row(parcel.entry), "packing": parcel.packing} for parcel in page.parcels],
         "ready": [parcel_row(entry) for entry in ready],
         "totals": sorted(totals.items()),
         "names": runtime.queries.products.names(skus),
-        "product_names": product_names(context, (parcel.entry.change for parcel in page.parcels)),
+        "product_names": product_names(context, texts),
         "params": params,
         "filters": {name: value for name, value in params.items() if name not in {"sort", "page"}},
         "choices": _CHOICES,
@@ -101,17 +111,10 @@ def list_parameters(context: RequestContext) -> dict[str, str]:
     return params
 
 
-def requested_page(context: RequestContext, *, reveal: bool = False) -> PickListPage:
-    """Return the page that the request's parameters select."""
-    params, flags = list_parameters(context), {"yes": True, "no": False}
-    wanted = PickListFilter(
-        warehouse=params.get("warehouse"),
-        service=params.get("service"),
-        sku=params.get("sku"),
-        personalized=flags.get(params.get("personalized", "")),
-        packed=flags.get(params.get("packed", "")),
-        due_before=context.runtime.queries.now() if "late" in params else None,
-    )
+def requested_page(context: RequestContext, *, reveal: bool = False, unprinted: Document | None = None) -> PickListPage:
+    """Return the page that the request's parameters select. With `unprinted`, omit the parcels that have that."""
+    params = list_parameters(context)
+    wanted = replace(_filter(context), unprinted=unprinted)
     sort, number = params.get("sort", ""), int(params.get("page", "1"))
     return context.runtime.queries.pick_list_pages.page(
         wanted, sort=sort.removeprefix("-"), descending=sort.startswith("-"), number=number, reveal=reveal
@@ -137,6 +140,18 @@ def parcel_row(parcel: PickListEntry) -> dict[str, Any]:
     return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
 
 
+def _filter(context: RequestContext) -> PickListFilter:
+    params, flags = list_parameters(context), {"yes": True, "no": False}
+    return PickListFilter(
+        warehouse=params.get("warehouse"),
+        service=params.get("service"),
+        sku=params.get("sku"),
+        personalized=flags.get(params.get("personalized", "")),
+        packed=flags.get(params.get("packed", "")),
+        due_before=context.runtime.queries.now() if "late" in params else None,
+    )
+
+
 def _selected(context: RequestContext) -> list[Shipment]:
     parcels = dict.fromkeys(map(parse_parcel, context.request.form.getlist("parcel")))
     check_batch_size(len(parcels))
@@ -153,10 +168,13 @@ def _shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_
         summary += Text(" Summary: ", join(", ", totals), ".")
     texts = [plan.skipped for plan in plans]
     texts += [text for plan in plans if plan.question for text in plan.question.texts()]
+    to_pull = context.runtime.queries.pick_list.to_pull(warehouse=list_parameters(context).get("warehouse"))
+    texts += [parcel.contents for parcel in to_pull]
     skus = {units.sku for plan in shipped for units in plan.result.effect.units}
     data = {
         "product_names": product_names(context, texts) | context.runtime.queries.products.names(skus),
         "is_preview": is_preview,
+        "to_pull": to_pull,
         "plans": plans,
         "shipped": [(plan, describe_totals([plan.result.effect])) for plan in shipped],
         "skipped": [plan for plan in plans if plan.result.status is Status.NO_CHANGE],

@@ -16,12 +16,14 @@ from orderwright.application.shipping.packing import (
     MarkCheckedCollected,
     MarkCheckedReady,
     ShipCheckedParcel,
+    UnpackParcel,
     question_for_packer,
 )
-from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.pick_list import packing_entry, parcels_to_pull, pick_list_entry
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import pick_list
@@ -49,6 +51,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
         "product_names": product_names(context, [entry.change]),
         "shows_texts": pick_list.shows_texts(context),
         "warning": reason_not_to_ship(view, number),
+        "to_pull": [parcel for parcel in parcels_to_pull(view) if parcel.parcel == number],
     }
     return Page("parcel.html", data)
 
@@ -175,6 +178,8 @@ def _confirm(
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
     """Serve the `labels`, customs `forms` or `slips` of the selected parcels, or else of the pick list page."""
+    if "unprinted" in context.request.args and kind != "forms":
+        return _redirect_to_unprinted(kind, context)
     parcels = context.request.args.getlist("parcel") or [
         f"{entry.order_id}/{entry.parcel}"
         for entry, _, needs_label in pick_list.requested_page(context).parcels
@@ -184,6 +189,22 @@ def print_batch(kind: str, context: RequestContext) -> ViewResult:
         batch = PrintBatch(content=b"", media_type=HTML, parcels=(), skipped=(), has_more=False)
         return Page("skipped_parcels.html", {"kind": kind, "batch": batch})
     return _print(kind, context, Selection(parcels=parcels))
+
+
+def _redirect_to_unprinted(kind: str, context: RequestContext) -> Redirect:
+    """Redirect to a URL that names the parcels, because a browser repeats the request to reload or save the file."""
+    page = pick_list.requested_page(context, unprinted="label" if kind == "labels" else "slip")
+    if not page.parcels:
+        return Redirect(f"All {kind} are already printed.", "warehouse", pick_list.list_parameters(context))
+    return Redirect("", kind, {"parcel": [f"{entry.order_id}/{entry.parcel}" for entry, _, _ in page.parcels]})
+
+
+def pulled(context: RequestContext, number: int, order_id: str) -> Redirect:
+    """Record that staff unpacked a printed parcel that must not ship, and discarded its documents."""
+    command = UnpackParcel(order_id, parcel=number)
+    context.runtime.handler().execute(command, actor=context.user.actor, key=idempotency_key(context.request))
+    message = f"Parcel {number} of order {order_id} is recorded as pulled."
+    return Redirect(message, "warehouse", pick_list.list_parameters(context))
 
 
 def print_parcel(kind: str, context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -265,6 +286,7 @@ ROUTES = (
     Route("/warehouse", "warehouse", Role.LOOK, pick_list.index),
     Route("/ship-parcels/preview", "preview_shipping", Role.WAREHOUSE, pick_list.preview_shipping, "POST"),
     Route("/ship-parcels", "ship_parcels", Role.WAREHOUSE, pick_list.ship_parcels, "POST"),
+    Route("/pulled/<int:number>/<key:order_id>", "pulled", Role.WAREHOUSE, pulled, "POST"),
     Route("/slips", "slips", Role.WAREHOUSE, partial(print_batch, "slips")),
     Route("/slip/<int:number>/<key:order_id>", "slip", Role.WAREHOUSE, partial(print_parcel, "slips")),
     Route("/labels", "labels", Role.WAREHOUSE, partial(print_batch, "labels")),

@@ -11,6 +11,7 @@ from typing import Any
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.domain.event_types import EVENT_TYPES
+from orderwright.domain.fulfillment import ParcelPrinted
 from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced
 from orderwright.domain.process import StepFailed
 from orderwright.domain.returns import status_after
@@ -22,6 +23,7 @@ _SAVE_NAMES = load("products")["save_names"]
 OPERATOR_PREFIXES = frozenset({"web", "cli"})
 COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "closed", StepFailed: "died"}
 EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
+EVENTS_WITH_ACTOR -= {ParcelPrinted}  # the access log lists each download
 
 
 class Overview(Projection):

@@ -15,7 +15,6 @@ from orderwright.application.intake.accept import Intake
 from orderwright.application.intake.outcomes import AlreadyKnown
 from orderwright.application.orders.business_rules import HoldRule
 from orderwright.application.queries.point_in_time import order_events
-from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.application.submission import parse_order
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, Service, ShippingPolicy
@@ -23,6 +22,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.values import OrderLine
 from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier

@@ -21,6 +21,7 @@ ALLOWED_AFTER_CLOSE = {
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
+    "ParcelPrinted",  # a download that began before the cancellation
 }
 _DELIVERY = {"Delivered", "Undelivered"}
 _LABEL_REFUND = {"LabelRefundStarted", "LabelRefunded", "LabelRefundFailed", "CallNotDone"}

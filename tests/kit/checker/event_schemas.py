@@ -65,6 +65,13 @@ RESPONSE = {"key": "nonblank", "at": "timestamp"}
 FAILURE = {**RESPONSE, "code": "nonblank"}
 INTENT = {**RESPONSE, "ordinal": "count"}
 PAID = {**RESPONSE, "reference": "nonblank", "amount": MONEY}
+PRINTOUT = {
+    "document": {"label", "slip", "address"},
+    "label?": "count",
+    "address?": "count",
+    "units?": [UNITS],
+    "collect?": "count",
+}
 SENT = {"tracking": "text", "carrier": "text", "by": "nonblank", "at": "timestamp"}
 SHARE = {"fulfillment_id": "capture", "amount": MONEY}
 REFUND_SHARE = {"number": "count", **SHARE}
@@ -252,11 +259,13 @@ SHAPES: dict[str, dict[str, Any]] = {
         "at": "timestamp",
     },
     "CheckRequested": {
-        "cause": {"shortage", "removal", "addition", "delay", "count", "deduction", "undeducted"},
+        "cause": {"shortage", "removal", "addition", "delay", "count", "deduction", "undeducted", "label"},
         "units": [UNITS],
         "at": "timestamp",
     },
     "ContentsConfirmed": {"by": "nonblank", "at": "timestamp"},
+    "ParcelPrinted": {"printout": PRINTOUT, "by": "nonblank", "at": "timestamp"},
+    "PrintoutsDiscarded": {"printouts": [PRINTOUT], "by": "nonblank", "at": "timestamp"},
     "ParcelPacked": {"units": [UNITS], "by": "nonblank", "at": "timestamp"},
     "ParcelUnpacked": {"by": "nonblank", "at": "timestamp"},
     "UnitsRestored": {"units": [UNITS], "at": "timestamp"},

@@ -314,6 +314,7 @@ def _with_late_reports(table: Table) -> Table:
     """Add checks, packing, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
     for state in set(table.values()):
         table |= {(state, event): state for event in ("CheckRequested", "ParcelPacked", "ParcelUnpacked")}
+        table |= {(state, event): state for event in ("ParcelPrinted", "PrintoutsDiscarded")}
         table[state, "UnitsRenumbered"] = state
         stage, comma, label = state.partition(",")
         if stage in {"gone", "collected", "delivered", "undelivered", "down", "owed", "refunding"}:
@@ -520,7 +521,7 @@ def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
                 yield "DeliveryWithdrawn does not replace one delivery result with another"
             case "ContentsConfirmed" | "TrackingCorrected" if not has_left:
                 yield f"{event.type} before the parcel left"
-            case "ParcelPacked" | "ParcelUnpacked" if has_left:
+            case "ParcelPacked" | "ParcelUnpacked" | "ParcelPrinted" | "PrintoutsDiscarded" if has_left:
                 yield f"{event.type} after the parcel left"
             case "ParcelPacked" if "StoodDown" in earlier or "PickAccepted" not in earlier:
                 yield "ParcelPacked although the parcel is cancelled or was never on the pick list"

@@ -2,6 +2,8 @@
 
 import csv
 import json
+import re
+import shlex
 import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -197,6 +199,9 @@ def test_staff_list_print_and_ship_parcels(shop):
     assert "image/svg+xml" in shop.run("parcels labels WEB-2001 --parcel 2 --file -")
     assert Path("labels.html").read_text(encoding="utf-8").count("image/svg+xml") == 2
     assert "WEB-2003" in Path("slips.html").read_text(encoding="utf-8")
+    Path("slips.html").unlink()
+    shop.run(WAREHOUSE.span("orderwright parcels slips WEB-2001"))
+    assert "WEB-2003" in Path("slips.html").read_text(encoding="utf-8")
     batch = shop.client.print_labels("WEB-2001", parcels=["WEB-2003/2"])
     assert batch.content.count(b"image/svg+xml") == 1
 
@@ -209,6 +214,36 @@ def test_staff_list_print_and_ship_parcels(shop):
     assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA2"
     [tea] = shop.client.get_stock("TEA").warehouses
     assert (tea.on_hand, tea.backordered) == (2, 1), "only the units allocated to WEB-2001 and WEB-2003 remain"
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_staff_relabel_and_pull_parcels_that_changed_after_printing(shop):
+    def call(command):
+        code, out, err = shop.shell.call(*shlex.split(command.removeprefix("orderwright ")))
+        shop.pipeline.run_until_idle()
+        return code, out + err
+
+    shop.submit("WEB-2004", "WEB-2005", "WEB-2006")
+    shop.run(*WAREHOUSE.shell_blocks_under("Print labels and packing slips"))
+    assert "already printed (label and packing slip)" in call("orders cancel WEB-2004 --dry-run")[1]
+    shop.run("orders cancel WEB-2004")
+    assert "already printed" in call("orders change WEB-2005 --ship-to address.json")[1]
+    _, listing = call("parcels list")
+    assert "CHANGED: replace its label and its packing slip, because the address changed" in listing
+    assert "DO NOT SHIP WEB-2004 parcel 1: the parcel was cancelled" in listing
+    shop.run(*WAREHOUSE.shell_blocks_under("Print labels and packing slips"))
+    assert Path("labels.html").read_text(encoding="utf-8").count("image/svg+xml") == 1
+
+    code, batch = call(WAREHOUSE.span("orderwright parcels shipped WEB-2005"))
+    assert (code, "DO NOT SHIP WEB-2004" in batch) == (4, True)
+    assert shop.order("WEB-2005").parcels[0].status == "picking"
+    shop.run(re.search("run: (orderwright .* --confirm .*)", batch)[1])
+    assert [shop.order(f"WEB-200{number}").captured for number in (5, 6)] == [3500] * 2
+
+    assert shop.attention() == [("WEB-2004", "parcel_check")]
+    assert "WEB-2004" in shop.run(WAREHOUSE.span("orderwright parcels list --to-pull"))
+    shop.run(WAREHOUSE.span("orderwright parcels unpack"))
+    assert (shop.attention(), shop.shell.json("parcels", "list", "--to-pull")) == ([], [])
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])

@@ -31,17 +31,19 @@ def text_of(document):
 
 def test_a_label_is_stored_encrypted_and_erased_with_the_customer(shop, labels):
     buy(shop)
-    assert {NAME, shop.view("o1").fulfillments[1].tracking} <= set(text_of(labels.of_parcel("o1", 1)))
+    assert {NAME, shop.view("o1").fulfillments[1].tracking} <= set(text_of(labels.of_parcel(shop.view("o1"), 1)))
     stored = labels.files.get("o1+1:label:1")
     assert b"Test Street" not in stored.ciphertext
     table = shop.store.person_keys
     table.destroy([stored.owner])
     with pytest.raises(CommandRefused, match="erased"):
-        LabelDocuments(labels.store, labels.files, EnvelopeKeyStore(table, MasterKeys([]))).of_parcel("o1", 1)
+        LabelDocuments(labels.store, labels.files, EnvelopeKeyStore(table, MasterKeys([]))).of_parcel(
+            shop.view("o1"), 1
+        )
 
 
 def assert_bought_once(shop, labels, *, lookups):
-    assert labels.of_parcel("o1", 1).content
+    assert labels.of_parcel(shop.view("o1"), 1).content
     assert [inquired for _, inquired in shop.world.requests(BuyLabel)] == [False] + [True] * lookups
     assert shop.world.services.summary()["counts"]["labels"] == 1
 
@@ -124,7 +126,7 @@ def test_the_label_of_a_cancelled_parcel_is_not_printed(shop, labels):
     shop.handler.execute(CancelOrder("o1", reason="customer"), actor="test")
     drive(shop, lambda: shop.closed("o1"))
     with pytest.raises(CommandRefused, match="cancelled"):
-        labels.of_parcel("o1", 1)
+        labels.of_parcel(shop.view("o1"), 1)
 
 
 def test_a_return_label_has_the_customer_as_its_sender(shop, labels):
@@ -157,5 +159,5 @@ def test_a_customer_export_includes_shipping_and_return_labels(shop, labels, dat
     customer = CustomerMatch(owners=(shop.view("o1").order.placed.person.owner,), identifiers=("c1",))
     with Runtime(load(values, environment={})[0]) as runtime:
         [order] = runtime.customers.export().document(customer)[0]["orders"]
-    expected = {labels.of_parcel("o1", 1).content, labels.of_return("o1", 1).content}
+    expected = {labels.of_parcel(shop.view("o1"), 1).content, labels.of_return("o1", 1).content}
     assert {b64decode(file["content"]) for file in order["label_files"]} == expected

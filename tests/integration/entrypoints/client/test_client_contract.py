@@ -335,7 +335,7 @@ def test_a_forked_child_reconnects_without_disturbing_its_parent(target):
 
 def test_a_label_is_downloaded_unchanged_and_logged(client, shop, labels):  # noqa: F811 - a fixture
     buy(shop)
-    stored, label = labels.of_parcel("o1", 1), client.call("get_parcel_label", order_id="o1", number=1)
+    stored, label = labels.of_parcel(shop.view("o1"), 1), client.call("get_parcel_label", order_id="o1", number=1)
     assert (label.content, label.media_type) == (stored.content, stored.media_type)
     assert shop.store.sql("SELECT who FROM web_openings WHERE what ~ 'label'") == [("api:shop",)]
     with pytest.raises(NotFound):

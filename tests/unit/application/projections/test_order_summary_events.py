@@ -18,6 +18,7 @@ IGNORED = {
     "StockReserved",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
+    *("ParcelPrinted", "PrintoutsDiscarded"),
     *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
     *("CallNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),

@@ -7,7 +7,9 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import Client, commands
+from orderwright.application.shipping import label_and_slip_batches
 from orderwright.application.shipping.barcodes import find_parcel
+from orderwright.application.shipping.printing import record_printed
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app
@@ -82,3 +84,37 @@ def test_the_cli_writes_a_private_file_and_reports_skipped_parcels(database, tmp
     assert (partial.exit_code, len(images(file.read_bytes())), file.stat().st_mode & 0o777) == (4, 1, 0o600)
     slips = run("slips", "--file", "-")
     assert (slips.exit_code, "1 Test Street" in slips.stdout) == (0, True)
+
+
+def test_unprinted_selects_each_document_once_and_a_reprint_adds_no_event(client, shop):
+    client.call("get_parcel_label", order_id="o1", number=1)
+    assert client.print_labels(pick_list=True, unprinted=True).parcels == ()
+    assert client.print_labels("o1", unprinted=True).content == b""
+    assert [client.print_slips(pick_list=True, unprinted=True).parcels for _ in range(2)] == [("o1/1",), ()]
+    assert client.print_labels(pick_list=True).parcels == client.print_slips("o1").parcels == ("o1/1",)
+    assert shop.event_types("o1").count("ParcelPrinted") == 2
+
+
+@pytest.mark.parametrize("method", ["print_labels", "print_slips"])
+def test_two_simultaneous_requests_for_the_unprinted_parcels_get_each_parcel_once(database, monkeypatch, method):
+    def let_the_other_request_win(*arguments, **options):
+        monkeypatch.undo()
+        assert getattr(client, method)(pick_list=True, unprinted=True).parcels == ("o1/1",)
+        return record_printed(*arguments, **options)
+
+    monkeypatch.setattr(label_and_slip_batches, "record_printed", let_the_other_request_win)
+    with Client.connect(database) as client:
+        batch = getattr(client, method)(pick_list=True, unprinted=True)
+    assert (batch.parcels, batch.content) == ((), b"")
+
+
+def test_the_cli_says_how_to_get_the_unprinted_labels_that_it_could_not_write(database, tmp_path, monkeypatch):
+    def run(*arguments):
+        return CliRunner().invoke(app, ["parcels", *arguments], env={"DATABASE_URL": database})
+
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.chdir(tmp_path)
+    failure = run("labels", "--unprinted", "--file", "missing/labels.html")
+    assert failure.exit_code != 0
+    assert run(*re.search("run: orderwright parcels (.*)", failure.output)[1].split()).exit_code == 0
+    assert len(images((tmp_path / "labels.html").read_bytes())) == 1

@@ -186,7 +186,7 @@ def test_the_routes_that_warehouse_staff_can_use():
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
     actions += ("expect", "change_incoming", "cancel_incoming", "receive_return")
     assert names[Role.WAREHOUSE] == {
-        *("pack", "pack_scan", "pack_parcel", "pack_label", "preview_shipping", "ship_parcels"),
+        *("pack", "pack_scan", "pack_parcel", "pack_label", "preview_shipping", "pulled", "ship_parcels"),
         *("slips", "slip", "labels", "label", "forms"),
         *(name + suffix for name in actions for suffix in ("", "_form")),
     }

@@ -120,7 +120,7 @@ def test_a_form_is_stored_encrypted_and_is_exported_and_erased_with_the_customer
     shop.store.person_keys.destroy([owner])
     documents = LabelDocuments(shop.store, files, EnvelopeKeyStore(shop.store.person_keys, MasterKeys([])))
     with pytest.raises(CommandRefused, match="erased"):
-        documents.forms_of_parcel("o1", 1)
+        documents.forms_of_parcel(shop.view("o1"), 1)
 
 
 def test_set_details_sends_the_chosen_service_and_the_export_exemption(shop, account, place, parcels):

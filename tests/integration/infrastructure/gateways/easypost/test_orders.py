@@ -141,7 +141,7 @@ def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(sh
         account.void(account.bought()[-1])
         poll(shop)
         with pytest.raises(CommandRefused, match="no label to print: the label was voided"):
-            LabelDocuments(shop.store, shop.store.label_files, shop.world.key_store).of_parcel("o1", 1)
+            LabelDocuments(shop.store, shop.store.label_files, shop.world.key_store).of_parcel(shop.view("o1"), 1)
         assert "was voided at the provider" in problems(shop)
         assert (shop.view("o1").fulfillments[1].picking, len(account.bought())) == (False, count)
         execute(shop, ReleaseOrder("o1"))

@@ -1,0 +1,118 @@
+"""The pages for a warehouse that prints its labels and packs from paper."""
+
+import dataclasses
+import re
+
+import pytest
+from werkzeug.datastructures import MultiDict
+
+from orderwright import commands as c
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.entrypoints.web.dashboard.roles import Role
+from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.pipeline import drive
+from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users
+
+HAMBURG = {"name": "Test Customer", "street": "2 Test Street", "city": "Hamburg", "postal_code": "20095"}
+
+
+@pytest.fixture
+def packer(shop, labels, database, make_dashboard):  # noqa: F811 - a fixture
+    buy(shop)
+    catch_up(database)
+    add_users(database, Role.WAREHOUSE, Role.OPERATE, Role.LOOK)
+    return signed_in(make_dashboard(warehouse_service="manual"), "warehouse")
+
+
+def signed_in(dashboard, name):
+    browser = Browser(dashboard)
+    browser.sign_in(name, PASSWORD)
+    return browser
+
+
+def text(response):
+    return " ".join(ParsedPage(response.text).text.split())
+
+
+def checkboxes(response):
+    return dict(re.findall('type="checkbox" name="(contents|digest-.*?)" value="(.+?)"', response.text))
+
+
+def move(shop, documents, database):
+    handler = dataclasses.replace(shop.handler, key_store=documents.key_store)
+    handler.execute(c.ChangeAddress("o1", address=c.Address(**HAMBURG, country="DE")), actor="office")
+    drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, wake_ready_jobs=True)
+    catch_up(database)
+
+
+def review(browser):
+    return browser.post("/ship-parcels/preview", MultiDict({"parcel": "o1/1"}))
+
+
+def test_one_button_prints_what_is_new_at_an_address_that_can_be_reloaded(packer, shop, database):
+    page = text(packer.get("/warehouse"))
+    assert all(words in page for words in ("Print 1 new label", "Print 1 new slip", "not printed"))
+    assert "label not printed" in text(review(packer))
+    location = packer.get("/labels?unprinted=yes").headers["Location"]
+    first, again = packer.get(location), packer.get(location)
+    assert (first.status_code, again.data) == (200, first.data)
+    assert shop.event_types("o1").count("ParcelPrinted") == 1
+    catch_up(database)
+    page = text(packer.get("/warehouse"))
+    assert ("new label" in page, "Print 1 new slip" in page, "not printed" in page) == (False, True, False)
+    assert "All labels are already printed" in packer.follow(packer.get("/labels?unprinted=yes"))
+    assert shop.store.sql("SELECT who FROM decisions_v1 WHERE type = 'ParcelPrinted'") == []
+
+
+@pytest.mark.parametrize("download", ["/labels", "/label/1/o1", "/pack-label/1/o1", "/slips", "/slip/1/o1"])
+def test_a_batch_ships_a_parcel_with_a_new_address_only_after_the_answer(packer, shop, labels, database, download):  # noqa: F811
+    assert packer.get(download).status_code == 200
+    move(shop, labels, database)
+    for response in (packer.get("/warehouse"), packer.get("/warehouse/parcel/1/o1"), review(packer)):
+        assert "because the address changed after printing" in text(response)
+    assert "nobody confirmed" in text(packer.confirm(review(packer)))
+    form = review(packer)
+    packer.get(download)
+    assert "Shipped 1 parcel" in packer.follow(packer.confirm(form, **checkboxes(form)))
+    assert order_items(shop.view("o1")) == []
+
+
+def test_the_pack_page_does_not_take_scans_for_the_answer(packer, shop, labels, database):  # noqa: F811
+    packer.get("/labels")
+    move(shop, labels, database)
+    page = packer.get("/pack/1/o1")
+    assert "This parcel has changed: replace its label" in text(page)
+    page = packer.confirm(packer.confirm(page, code="3*cup"), code="pot")
+    refusal = packer.confirm(page, action="ship")
+    assert "Not shipped: confirm that the box has no old label" in text(refusal)
+    assert "has shipped" in text(packer.confirm(refusal, action="ship", **checkboxes(refusal)))
+    assert order_items(shop.view("o1")) == []
+
+
+def test_support_is_warned_and_the_cancelled_parcel_stays_listed_until_it_is_pulled(
+    packer, shop, database, make_dashboard
+):
+    packer.get("/labels")
+    support, viewer = (signed_in(make_dashboard(), name) for name in ("operate", "look"))
+    assert "printed the label of parcel 1" in text(support.get("/order/o1"))
+    address = support.review("/order/o1", "/address/o1", **HAMBURG, country="DE")
+    cancellation = support.review("/order/o1", "/cancel/o1", reason="customer")
+    for response in (address, cancellation):
+        assert "arcel 1 is already printed (label)" in text(response)
+    assert shop.view("o1").order.address == 0
+    assert "will go to the new address" in support.follow(support.confirm(address))
+    support.confirm(cancellation)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    for response in (packer.get("/warehouse"), review(packer), viewer.get("/warehouse/parcel/1/o1")):
+        assert "Do not ship this printed parcel" in text(response)
+    assert "/pulled/" not in viewer.get("/warehouse").text
+    assert viewer.post("/pulled/1/o1").status_code == 403
+    assert "Do not ship" not in text(packer.get("/warehouse?warehouse=south"))
+
+    page = packer.follow(packer.submit("/warehouse", "/pulled/1/o1"))
+    assert ("is recorded as pulled" in page, "Do not ship" in page) == (True, False)
+    packer.get("/slip/1/o1")  # it says "Do not ship", so it needs no pulling
+    assert order_items(shop.view("o1")) == []
