@@ -59,7 +59,7 @@ def is_routine(envelope: EventEnvelope) -> bool:
     if envelope.kind is parcels.LabelPurchased:
         return not envelope.event.lacks_file
     if envelope.kind is ShopOrderRead:
-        return not envelope.event.uncaptured
+        return not (envelope.event.uncaptured or envelope.event.status == "cancelled")
     if envelope.kind in ROUTINE_BY_CONTENT:
         return bool(envelope.event.outcome != "refused")
     return envelope.kind in ROUTINE_EVENTS

@@ -80,6 +80,8 @@ def _rows_of_return_step(
     placed = view.placed
     item, currency = view.returns.require(number), placed.total.currency
     lines = placed.lines_by_number()
+    if isinstance(event, ReturnSettled) and event.refunded and item.is_settled_by_shop():
+        shop_refund = event.refunded.amount
     settled = event if isinstance(event, ReturnSettled) and not shop_refund else None
     refund, fee = (settled.refunded.amount, settled.fee) if settled and settled.refunded else (shop_refund, 0)
     in_shop = {"refunded_in_shop": item.settlement.units} if shop_refund and item.settlement else None

@@ -263,7 +263,8 @@ class SettleReturn(SettlingCommand):
 class ReceiveReturn(SettlingCommand):
     """Record returned units as restocked or written off, and optionally settle the return in the same transaction.
 
-    Restocked units go to backordered orders first.
+    Restocked units go to backordered orders first. If a connected shop has refunded all units of the return, the
+    receipt of the last one settles it with that refund.
 
     Args:
         order_id: The shop's order ID.

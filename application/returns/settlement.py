@@ -20,6 +20,7 @@ from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.returns.replacement import Replacement, queue_replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
+from orderwright.domain.process.returns.shop_refunds import settle_with_shop_refund
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.text import Text
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
@@ -80,12 +81,16 @@ class SettlingCommand(OrderCommand):
         settled = change.find(ReturnSettled)
         received = change.find(ReturnReceived)
         units = settled[0].units if settled else received[0].restocked + received[0].written_off
+        number = self._number(change.before)
+        approved = (
+            [] if change.after.returns.require(number).is_settled_by_shop() else change.find(OutsideRefundApproved)
+        )
         shares = [share.amount for refund in change.find(RefundPromised) for share in refund.shares]
         return Effect(
-            return_number=self._number(change.before),
+            return_number=number,
             units=with_skus(change.before, by_line(units)),
             refunded=sum(shares[1:], shares[0]) if shares else None,
-            owed=next((refund.amount for refund in change.find(OutsideRefundApproved)), None),
+            owed=next((refund.amount for refund in approved), None),
             replacement_id=next((decode_id(placed.order_id) for placed in change.find(OrderPlaced)), None),
         )
 
@@ -93,6 +98,8 @@ class SettlingCommand(OrderCommand):
         number = self._number(earlier.before)
         item = earlier.after.returns.by_number.get(number)
         settled = item.settlement if item else None
+        if item and item.is_settled_by_shop() and self._accepts_shop_refund():
+            return all(event.number == number for event in earlier.find(ReturnSettled))
         if self.resolution is None or settled is None:
             return self.resolution is None and not earlier.find(ReturnSettled)
         if any(event.number != number for event in earlier.find(ReturnSettled)):
@@ -104,12 +111,20 @@ class SettlingCommand(OrderCommand):
         return view.returns.next_number()
 
     def _then_settle(self, before: OrderView, changes: Changes, context: CommandContext) -> Changes:
-        """Return `changes` followed by the events of the settlement, if one was requested."""
-        if self.resolution is None:
-            return changes
+        """Return `changes` followed by the settlement that was requested, or that a connected shop has paid."""
         number = self._number(before)
         view = Transition.of(before, changes).after
-        settled = view.returns.require(number).settlement
+        paid = context.linked.get(view.paid_order_id(), view)
+        item = view.returns.require(number)
+        expects_more = self.resolution is None and item.outstanding()
+        if item.shop_refund and self._accepts_shop_refund() and not expects_more:
+            note = context.encrypt(view, self.note) if self.resolution else ""
+            by_shop = settle_with_shop_refund(view, paid, number, note, context.now)
+            if by_shop or item.is_settled_by_shop():
+                return changes + by_shop
+        if self.resolution is None:
+            return changes
+        settled = item.settlement
         if settled and not self._has_terms_of(settled, view, context):
             raise CommandRefused(
                 Text("this return is already settled (", summary_text(settled), "); a return can be settled only once"),
@@ -127,12 +142,16 @@ class SettlingCommand(OrderCommand):
             note=context.encrypt(view, self.note),
             at=context.now,
         )
-        changes += settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
+        changes += settle(view, paid, number, terms)
         if terms.replacement and not settled:
             changes += queue_replacement(view, number, after(terms.replacement.view, changes), context)
         if terms.replacement and self.address:
             index_recipient(terms.replacement.person, self.address, context)
         return changes
+
+    def _accepts_shop_refund(self) -> bool:
+        """Return whether the request asks for no compensation beyond what a connected shop has refunded."""
+        return self.resolution in {None, Resolution.NONE}
 
     def _has_terms_of(self, settled: ReturnSettled, view: OrderView, context: CommandContext) -> bool:
         """Return whether this request asks for the settlement that is already recorded."""

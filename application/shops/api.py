@@ -46,6 +46,23 @@ class CounterMovement(NamedTuple):
     needs_count: bool = False
 
 
+class RefundLine(NamedTuple):
+    """Units that a refund names, and its amount for them with tax."""
+
+    quantity: int
+    amount: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Refund:
+    """A refund in the shop. `lines` is by line ID. `amount` can differ from the total of `lines` and `shipping`."""
+
+    amount: int
+    lines: Mapping[str, RefundLine]
+    shipping: int
+    at: datetime
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderSnapshot:
     """An order as the shop has it now. Amounts are in minor units of `currency`, in which the customer paid.
@@ -60,15 +77,19 @@ class OrderSnapshot:
     - `lines_elsewhere`: the IDs of the physical lines that others ship or hand over. `lines` and `shipments` omit them,
       and `exported` has them as digital lines.
     - `collected`: the shop has received or authorized the payment, unlike with cash on delivery or after a void.
+    - `is_paid_on_delivery`: the carrier collects the payment, so `collected` only assumes it.
     - `received`: the total of all payments before refunds, or None if the platform does not record it.
     - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
     - `refunded`: the total of all successful refunds. `itemized` is the part of it that pays for named units or for
       shipping. `pending_refunds` is the total of those that have neither succeeded nor failed.
     - `refunded_tax`: the tax that the shop states for `refunded`, or None if that is unknown.
+    - `refunds`: the refunds, oldest first. `returned` has the shipped units that they name by line ID, unless
+      `ShopLine.refunded` includes them.
     - `restocked`: the refunded units by line ID that staff have put back into the shop's stock. Unshipped units count
       only if `ShopLine.refunded` includes them.
     - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
       `ShopApi.stock_includes_orders` is true, shipped units do not count.
+    - `url`: the order's page in the shop's administration.
     - `raw`: whatever the adapter needs in order to write to this order.
     """
 
@@ -87,14 +108,18 @@ class OrderSnapshot:
     counter_movements: Sequence[CounterMovement] = ()
     currency: str
     collected: bool = True
+    is_paid_on_delivery: bool = False
     received: int | None = None
     uncaptured: int = 0
     refunded: int = 0
     itemized: int = 0
     refunded_tax: int | None = None
     pending_refunds: int = 0
+    refunds: Sequence[Refund] = ()
+    returned: Mapping[str, int] = field(default_factory=dict)
     restocked: Mapping[str, int] = field(default_factory=dict)
     reserved: Mapping[str, int] = field(default_factory=dict)
+    url: str = ""
     raw: object = field(default=None, repr=False)
 
 

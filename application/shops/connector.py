@@ -38,6 +38,7 @@ _OWN_CHANGES = EventFilter(  # the events in Orderwright that make an order due 
         [
             *("HandedOver", "ShipmentAccepted", "TrackingCorrected", "LinesCancelled", "CancellationRefused"),
             *("OrderEdited", "EditRefused", "HoldReleased", "AttentionDismissed", "MoneyOwedSettled"),
+            *("OutsideRefundApproved", "ReturnRequested", "ReturnApproved", "Undelivered"),
         ]
     )
 )

@@ -11,7 +11,7 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import ReleaseOrder
-from orderwright.application.shops import details, lines, refunds, restored_orders, shipments
+from orderwright.application.shops import details, lines, refunds, restored_orders, returns, shipments
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
@@ -37,6 +37,7 @@ class SyncResult(NamedTuple):
     `uncounted` holds, by SKU, the units that the shop's order has and Orderwright's has not. `is_other_order` means
     that the shop's ID now names another order, and `is_restored` that the cancelled order needs a successor.
     `is_left_open` means that nothing is left to ship or to repay, but only staff can end the shop's order.
+    `restocked_parcels` came back, and only have to be restocked.
     """
 
     view: OrderView
@@ -47,6 +48,7 @@ class SyncResult(NamedTuple):
     is_other_order: bool = False
     is_restored: bool = False
     is_left_open: bool = False
+    restocked_parcels: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,6 +71,7 @@ class SyncShopOrder(OrderCommand):
     order: OrderSnapshot | None = field(repr=False)
     options: ImportOptions
     shop_sends_emails: bool
+    trusts_restocks: bool = False
     written: int = 0
     incident: str = ""
     successor: OrderView | None = field(default=None, repr=False)
@@ -127,6 +130,7 @@ class SyncShopOrder(OrderCommand):
             return SyncResult(draft.view, draft.changes, uncounted=order.reserved, is_restored=True)
 
         draft.update_read(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
+        draft.update_read(url=order.url)
         lines.check_cancellations(draft)
         order = _check_moved_lines(draft, order)
         self._follow(draft, order, original, is_first_read=is_first_read)
@@ -157,6 +161,7 @@ class SyncShopOrder(OrderCommand):
             should_complete,
             uncounted=missing & Counter(order.reserved),  # the lower of the two counts for each SKU
             is_left_open=owes_nothing and (is_emptied or is_blocked),
+            restocked_parcels=tuple(returns.restocked_parcels(draft, order)) if self.trusts_restocks else (),
         )
 
     def _confirm_write(self, draft: Draft) -> None:
@@ -187,7 +192,7 @@ class SyncShopOrder(OrderCommand):
             hold_reason = f"{order.status} in the shop, although a part of it has shipped"
         elif order.status in ENDED:
             _cancel_unshipped(draft, order)
-        refunds.follow_restocks(draft, order)
+        returns.follow_restocks(draft, order, is_trusted=self.trusts_restocks)
         refunds.follow_payment(draft, order)
         if not (hold_reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
             refunds.record_refunds(draft, order)
@@ -258,13 +263,14 @@ def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
 
 
 def _cancel_unshipped(draft: Draft, order: OrderSnapshot) -> None:
-    """Cancel what has not shipped, because the order has ended in the shop."""
+    """Cancel what has not shipped, because the order has ended in the shop. An unpaid parcel has its own item."""
+    is_with_customer = returns.has_goods_with_customer(draft)
     is_newly_cancelled = order.status == "cancelled" and draft.last_read.status not in ENDED
     refusal = lines.cancel(draft) if can_still_ship(draft.view) else None
     if refusal:
         description = f"the order was {order.status} in the shop, but {refusal.reason}"
         draft.conflict(description, once=True, is_payment_in_doubt=True)
-    elif is_newly_cancelled and draft.shipped() and not shipments.unreported_parcels(draft):
+    elif is_newly_cancelled and order.collected and is_with_customer and not shipments.unreported_parcels(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
 
 

@@ -26,6 +26,7 @@ from orderwright.application.shops import conversion, restored_orders
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.order_sync import SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
+from orderwright.application.shops.return_receipts import finish_returns
 from orderwright.application.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent
@@ -115,7 +116,10 @@ class ShopOrders:
             continued = self._link_to_successor(row, order, result)
             if continued:
                 return continued
-        news = "; ".join(_summaries(result.changes))
+        done = list(_summaries(result.changes))
+        if order and not self._dry_run:
+            done += finish_returns(self._handler, result.view, order, result.restocked_parcels, self._actor)
+        news = "; ".join(done)
         outcome = self._synced(row, order, result)
         return replace(outcome, action="update", detail=news) if news else outcome
 
@@ -134,6 +138,7 @@ class ShopOrders:
             order=order,
             options=self._options,
             shop_sends_emails=self._settings.emails == "shop",
+            trusts_restocks=self._settings.follow_stock,
         )
 
     def _link_to_successor(self, row: ShopOrderRow, order: OrderSnapshot, result: SyncResult) -> Outcome | None:

@@ -3,28 +3,21 @@
 The *debt* is what the shop owes for cancelled goods and approved refunds. Its stored name is `outside`, because the
 customer paid outside the gateway. `itemized` is the part of the shop's refunds that names lines or shipping, and
 `explained` the part that repaid debt. A read's `surplus` is what the customer overpaid before the import.
-
-A refund that restocks shipped units opens a return. It adds no stock here, because the shop's refund form restocks by
-default, also if the goods are lost or still with the customer. The return is on the needs-attention list until staff
-receive or cancel it.
 """
 
-from collections import Counter
-
-from orderwright.application.returns.commands import CreateReturn
+from orderwright.application.shops import returns
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.core.shop_connection import ENDED, ShopLine, ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ENDED, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.payments.capture_amounts import units_not_cancelled
-from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.returns.replacement import hold_replacements
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.shops.changes import can_still_ship, rounding_tolerance
 from orderwright.domain.values import Money, by_line, format_money
 
 
@@ -52,7 +45,8 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         draft.conflict(cause, is_payment_in_doubt=True)
     _settle_repaid_debt(draft, order, new_refund.amount)
     unexplained = recorded_before.refunded + new_refund.amount - draft.new_read.surplus - draft.new_read.explained
-    if unexplained > recorded_before.unexplained_refunds():
+    for_returns = returns.follow_refunds(draft, order, new_refund.amount)
+    if unexplained - for_returns > recorded_before.unexplained_refunds():
         cause = f"{format_money(new_refund)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
@@ -70,6 +64,7 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
     overpaid = max(0, draft.new_read.surplus - unexplained)  # before the import, so its refund pays no debt
     draft.update_read(
         is_unpaid=not order.collected or order.received == 0,
+        is_paid_on_delivery=order.is_paid_on_delivery,
         uncaptured=order.uncaptured if is_capture_due else 0,
         pending_refunds=max(0, order.pending_refunds - overpaid),
     )
@@ -87,7 +82,7 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
 
 def has_unexplained_pending_refund(draft: Draft) -> bool:
     pending = draft.new_read.pending_refunds
-    return pending > 0 and pending > unsettled_debt(draft.view) + _tolerance(draft.view)
+    return pending > 0 and pending > unsettled_debt(draft.view) + rounding_tolerance(draft.view)
 
 
 def unsettled_debt(view: OrderView) -> int:
@@ -105,41 +100,11 @@ def settle_debt(draft: Draft, amount: int, *, new_refund: int = 0) -> None:
         )
 
 
-def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
-    """Open one return for the shipped units that were restocked since the last read, and are in no return yet."""
-    if not order.restocked:
-        return
-    restocked_before = Counter({line.id: line.quantity for line in draft.last_read.restocked})
-    shipped = draft.shipped()
-    unreported = unreported_units(draft, order)
-    returnable = draft.by_shop_line(eligibility.units_of(draft.view, eligibility.returnable_units(draft.view)))
-    to_return = Counter[int]()
-    restocked_now = []
-    for line in order.lines:
-        restocked = order.restocked.get(line.id, 0)
-        if not restocked:
-            continue
-        restocked_now.append(ShopLine(id=line.id, sku=line.sku, quantity=restocked))
-        returnable_by_number = returnable.get(line.id, Counter())
-        taken_back = restocked
-        if line.refunded:  # the platform does not say which units it refunded, so unshipped units count first
-            taken_back = shipped[line.id] - unreported[line.id] - (line.quantity - line.refunded)
-        in_returns = shipped[line.id] - returnable_by_number.total()
-        count = min(restocked - restocked_before[line.id], taken_back - in_returns)
-        if count > 0:
-            to_return.update(list(returnable_by_number.elements())[:count])
-    draft.update_read(restocked=tuple(restocked_now))
-    if to_return:
-        refusal = draft.run(CreateReturn, lines=dict(to_return), override_window=True)
-        if refusal:
-            draft.conflict(f"shipped units were restocked in the shop, but {refusal.reason}")
-
-
 def _may_cover_a_unit(view: OrderView, refunded: int) -> bool:
     """Return whether the amount reaches the price of any unit that is not cancelled. A free unit needs no refund."""
     kept = units_not_cancelled(view)
     prices = [line.amount // line.quantity for line in view.placed.lines if line.amount and kept[line.number]]
-    return refunded + _tolerance(view) >= min(prices, default=0)
+    return refunded + rounding_tolerance(view) >= min(prices, default=0)
 
 
 def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
@@ -173,7 +138,9 @@ def _may_repay_twice(draft: Draft, order: OrderSnapshot, new_refund: int) -> boo
     Staff often record a debt as settled just after they refund it, before the connector has read that refund.
     """
     new_money = new_refund + max(0, draft.new_read.pending_refunds - draft.last_read.pending_refunds)
-    if new_money <= max(0, unsettled_debt(draft.view)) + _tolerance(draft.view) or not can_still_ship(draft.view):
+    if new_money <= max(0, unsettled_debt(draft.view)) + rounding_tolerance(draft.view) or not can_still_ship(
+        draft.view
+    ):
         return False
     settled_at = [event.at for event in draft.context.recorded(MoneyOwedSettled) if event.debt == "outside"]
     is_refund_earlier = bool(settled_at) and order.updated_at <= settled_at[-1]
@@ -201,7 +168,7 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
     elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
         cancelled_now = debt - _debt(draft.initial)  # less than `reduction` if an operator cancelled first
         amount = max(amount, reduction, cancelled_now)
-    if amount and abs(unsettled - amount) <= _tolerance(view):
+    if amount and abs(unsettled - amount) <= rounding_tolerance(view):
         amount = unsettled
     if order.received:  # the shop cannot owe more than it has kept
         kept_money = max(0, order.received - order.refunded)
@@ -249,7 +216,7 @@ def _record_as_explained(draft: Draft, repaid: int) -> None:
 
 def _equals_open_debt(view: OrderView, amount: int) -> bool:
     unsettled = unsettled_debt(view)
-    return unsettled > 0 and abs(unsettled - amount) <= _tolerance(view)
+    return unsettled > 0 and abs(unsettled - amount) <= rounding_tolerance(view)
 
 
 def _was_cancelled_while_in_doubt(draft: Draft) -> bool:
@@ -265,11 +232,6 @@ def _was_cancelled_while_in_doubt(draft: Draft) -> bool:
         elif isinstance(row.event, CancellationRequested):
             was_held = bool(holds & names)
     return was_held
-
-
-def _tolerance(view: OrderView) -> int:
-    """Return by how much two amounts for the same goods can differ, because the shop rounds each line differently."""
-    return len(view.placed.lines)
 
 
 def _debt(view: OrderView) -> int:

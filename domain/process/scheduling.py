@@ -519,11 +519,11 @@ def _without_shop_emails(view: OrderView, emails: list[tuple[int, int]]) -> list
 def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
     """Yield the emails about returns that apply now. An unsent email is dropped once it is outdated."""
     for number, item in view.returns.by_number.items():
-        is_refunded_in_shop = view.process.shop.is_connector(item.opened.by)  # the customer needs no instructions
+        is_back = item.shop_restock or view.process.shop.is_connector(item.opened.by)  # so no instructions are needed
         applies = {
-            ReturnEmail.RETURN_APPROVED: item.status is ReturnStatus.APPROVED and not is_refunded_in_shop,
+            ReturnEmail.RETURN_APPROVED: item.status is ReturnStatus.APPROVED and not is_back,
             ReturnEmail.RETURN_REJECTED: item.status is ReturnStatus.REJECTED,
-            ReturnEmail.RETURN_RECEIVED: item.status is ReturnStatus.RECEIVED,
+            ReturnEmail.RETURN_RECEIVED: item.status is ReturnStatus.RECEIVED and not item.shop_refund,
             ReturnEmail.RETURN_LABEL: item.label.purchased and item.outstanding(),
             ReturnEmail.REPLACEMENT_CREATED: item.settlement and item.settlement.replacement_id,
         }

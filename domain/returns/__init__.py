@@ -24,8 +24,10 @@ from orderwright.domain.returns.events import ReturnLabelRefunded as ReturnLabel
 from orderwright.domain.returns.events import ReturnLabelRequested as ReturnLabelRequested
 from orderwright.domain.returns.events import ReturnReason as ReturnReason
 from orderwright.domain.returns.events import ReturnReceived as ReturnReceived
+from orderwright.domain.returns.events import ReturnRefundedInShop as ReturnRefundedInShop
 from orderwright.domain.returns.events import ReturnRejected as ReturnRejected
 from orderwright.domain.returns.events import ReturnRequested as ReturnRequested
+from orderwright.domain.returns.events import ReturnRestockedInShop as ReturnRestockedInShop
 from orderwright.domain.returns.events import ReturnSettled as ReturnSettled
 from orderwright.domain.returns.state import Return as Return
 from orderwright.domain.returns.state import Returns as Returns

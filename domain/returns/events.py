@@ -223,6 +223,41 @@ class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
         return f"replacement for return {self.number} of order {decode_id(self.order_id)}"
 
 
+# --- what staff did with the units of an open return in a connected shop ---
+
+
+class ReturnRefundedInShop(TimelineEvent, frozen=True, kw_only=True):
+    """The connected shop has refunded `amount` for `units` of the return. That settles the return once they arrive.
+
+    `shipping` is the part of `amount` that is for shipping, in minor units. A later event includes the earlier ones.
+    """
+
+    number: int
+    units: tuple[Units, ...]
+    amount: Money
+    shipping: int
+    by: str
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text(f"return {self.number} refunded in the shop: ", self.amount, " for ", format_units(self.units))
+
+
+class ReturnRestockedInShop(TimelineEvent, frozen=True, kw_only=True):
+    """According to the connected shop, `units` of the return are back. They include those that were received before.
+
+    With `is_trusted`, the connector receives them. Otherwise staff must confirm that they have arrived.
+    """
+
+    number: int
+    units: tuple[Units, ...]
+    is_trusted: bool
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text(f"return {self.number} restocked in the shop: ", format_units(self.units))
+
+
 # --- the prepaid shipping label that a customer uses to return goods ---
 
 
@@ -320,5 +355,7 @@ ReturnEvent = (
     | ReturnSettled
     | ReturnCredited
     | ReplacementLinked
+    | ReturnRefundedInShop
+    | ReturnRestockedInShop
     | LabelEvent
 )

@@ -46,6 +46,8 @@ class Return(Struct, frozen=True, kw_only=True):
     settlement: events.ReturnSettled | None = None
     label: ReturnLabel = ReturnLabel()
     approved_at: datetime | None = None
+    shop_refund: events.ReturnRefundedInShop | None = None
+    shop_restock: events.ReturnRestockedInShop | None = None
 
     @property
     def claim(self) -> events.ClaimOpened | None:
@@ -79,6 +81,20 @@ class Return(Struct, frozen=True, kw_only=True):
     def outstanding(self) -> Counter[int]:
         """Return the quantities that can still arrive."""
         return self.reserved() - self.received()
+
+    def restocked_only_in_shop(self) -> Counter[int]:
+        """Return the outstanding quantities that a connected shop has put back into its own stock."""
+        in_shop = by_line(self.shop_restock.units if self.shop_restock else ())
+        return (in_shop - self.received()) & self.outstanding()
+
+    def is_refunded_in_shop(self, quantities: Counter[int] | None = None) -> bool:
+        """Return whether a connected shop has refunded these quantities, or by default all of the return."""
+        quantities = by_line(self.opened.units) if quantities is None else quantities
+        return self.shop_refund is not None and quantities <= by_line(self.shop_refund.units)
+
+    def is_settled_by_shop(self) -> bool:
+        """Return whether the settlement is the refund that a connected shop had already paid."""
+        return bool(self.settlement and self.shop_refund and self.settlement.by == self.shop_refund.by)
 
     def label_call(self) -> int:
         """Return the ordinal of the pending or next carrier call for the label, or 0 if none is needed."""
@@ -183,6 +199,10 @@ def evolve(returns: Returns, event: events.ReturnEvent) -> Returns:
             item = replace(item, restocked=item.restocked + restocked, written_off=item.written_off + written_off)
         case events.ReturnSettled():
             item = replace(returns.by_number[event.number], settlement=event)
+        case events.ReturnRefundedInShop():
+            item = replace(returns.by_number[event.number], shop_refund=event)
+        case events.ReturnRestockedInShop():
+            item = replace(returns.by_number[event.number], shop_restock=event)
         case _:  # an event of the return's label
             item = returns.by_number[event.number]
             item = replace(item, label=_evolve_label(item.label, event))

@@ -160,8 +160,10 @@ from orderwright.domain.returns import ReturnLabelRefunded as ReturnLabelRefunde
 from orderwright.domain.returns import ReturnLabelRequested as ReturnLabelRequested
 from orderwright.domain.returns import ReturnReason as ReturnReason
 from orderwright.domain.returns import ReturnReceived as ReturnReceived
+from orderwright.domain.returns import ReturnRefundedInShop as ReturnRefundedInShop
 from orderwright.domain.returns import ReturnRejected as ReturnRejected
 from orderwright.domain.returns import ReturnRequested as ReturnRequested
+from orderwright.domain.returns import ReturnRestockedInShop as ReturnRestockedInShop
 from orderwright.domain.returns import ReturnSettled as ReturnSettled
 from orderwright.domain.shipping import CustomsEntry as CustomsEntry
 from orderwright.domain.shipping import ParcelDetails as ParcelDetails

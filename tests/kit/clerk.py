@@ -221,12 +221,15 @@ _COMMANDS = {
     ActionName.RESHIP_PARCEL: _resolve_parcel("replace"),
     ActionName.REFUND_PARCEL: _resolve_parcel("refund"),
     ActionName.CLOSE_PARCEL: _resolve_parcel("none"),
+    ActionName.RESTOCK_PARCEL: lambda order, action, _: c.ResolveParcel(
+        order, parcel=action.parcel, resolution="none", problem="returned", restock=True
+    ),
     ActionName.RETURN_UNBILLED: lambda order, *_: c.CreateReturn(order, unbilled=True),
     ActionName.APPROVE_RETURN: _by_number(c.ApproveReturn),
     ActionName.REJECT_RETURN: _by_number(c.RejectReturn),
     ActionName.CANCEL_RETURN: _by_number(c.CancelReturn),
     ActionName.RECEIVE_RETURN: lambda order, action, _: c.ReceiveReturn(
-        order, number=action.number, restock=True, resolution="none"
+        order, number=action.number, restock=True, lines=_lines(action)
     ),
     ActionName.BUY_RETURN_LABEL: _by_number(c.RequestReturnLabel),
     ActionName.REFUND_RETURN: _settle_return("refund"),

@@ -29,7 +29,7 @@ from orderwright.domain.process.payments.expiry import expiry_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.returns import attention as returns
-from orderwright.domain.process.returns import compensation_advice
+from orderwright.domain.process.returns import compensation_advice, shop_attention
 from orderwright.domain.process.shipping import attention as shipping
 from orderwright.domain.process.shipping import goods_checks, printouts
 from orderwright.domain.process.shipping.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
@@ -82,7 +82,8 @@ def order_rules() -> tuple[Rule, ...]:
         shops.change_items,
         shops.conflict_items,
         payments.shop_payment_items,
-        shops.restock_items,
+        shop_attention.restock_items,
+        shop_attention.parcel_items,
         returns.return_items,
         returns.cancelled_replacement_items,
         edits.refused_edit_items,

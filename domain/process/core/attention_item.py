@@ -49,6 +49,7 @@ class ActionName(StrEnum):
     RESHIP_PARCEL = auto()
     REFUND_PARCEL = auto()
     CLOSE_PARCEL = auto()
+    RESTOCK_PARCEL = auto()
     RETURN_UNBILLED = auto()
     APPROVE_RETURN = auto()
     REJECT_RETURN = auto()
@@ -80,6 +81,7 @@ class ActionName(StrEnum):
     END_BREAKER_OVERRIDE = auto()
     CHECK_SHOP = auto()
     SYNC_SHOP = auto()
+    OPEN_IN_SHOP = auto()
     RUN_DOCTOR = auto()
 
 
@@ -313,11 +315,12 @@ _COMMANDS = {
         "parcels refund {order} {parcel_option} {problem} {lines} {shipping} {fees} {earlier} {restock}"
     ),
     ActionName.CLOSE_PARCEL: "parcels close {order} {parcel_option} {lines} {restock}",
+    ActionName.RESTOCK_PARCEL: "parcels close {order} {parcel_option} --problem returned --restock",
     ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
     ActionName.APPROVE_RETURN: "returns approve {order} {number}",
     ActionName.REJECT_RETURN: "returns reject {order} {number}",
     ActionName.CANCEL_RETURN: "returns cancel {order} {number}",
-    ActionName.RECEIVE_RETURN: "returns receive {order} {number} --restock --no-refund",
+    ActionName.RECEIVE_RETURN: "returns receive {order} {number} {lines} --restock",
     ActionName.BUY_RETURN_LABEL: "returns buy-label {order} {number}",
     ActionName.REFUND_RETURN: "returns settle {order} {number} --refund {earlier}",
     ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange {earlier}",
@@ -344,6 +347,7 @@ _COMMANDS = {
     ActionName.END_BREAKER_OVERRIDE: "breakers auto {service} --reason ...",
     ActionName.CHECK_SHOP: "shops check {service}",
     ActionName.SYNC_SHOP: "shops sync {service}",
+    ActionName.OPEN_IN_SHOP: "orders show {order}",
     ActionName.RUN_DOCTOR: "doctor",
 }
 

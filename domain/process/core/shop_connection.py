@@ -62,9 +62,11 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `deleted_refunds`: by how much the shop's refunds are less than those that were recorded.
     - `restocked`: the refunded units that staff have put back into the shop's stock.
     - `successor`: the order that continues this cancelled one, because staff restored it in the shop.
+    - `url`: the order's page in the shop's administration.
+    - `is_paid_on_delivery`: the carrier collects the payment, and the shop assumes it once the order is completed.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     shop: str
     status: ShopStatus
@@ -90,6 +92,8 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     deleted_refunds: int = 0
     restocked: tuple[ShopLine, ...] = ()
     successor: str = ""
+    url: str = ""
+    is_paid_on_delivery: bool = False
 
     def _summary(self) -> str:
         if self.successor:

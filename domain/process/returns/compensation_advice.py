@@ -195,6 +195,8 @@ def for_return(view: OrderView, number: int) -> Advice:
     close = Action(ActionName.CLOSE_RETURN, view.order_id, number=number)
     if item.is_unbilled():
         return "Settle it once you expect no more.", (close,)
+    if item.outstanding() and item.is_refunded_in_shop(item.received()):
+        return "The shop has refunded the units that arrived. Settle it once you expect no more.", (close,)
     refund = replace(close, name=ActionName.REFUND_RETURN)
     exchange = replace(close, name=ActionName.EXCHANGE_RETURN)
     words = f"{'Refund' if view.is_erased else 'Refund or exchange'} the units once you expect no more."

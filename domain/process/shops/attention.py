@@ -4,8 +4,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from orderwright.domain.bundles import as_ordered
-from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.process.core.attention_item import (
     Action,
     ActionName,
@@ -18,8 +16,7 @@ from orderwright.domain.process.core.attention_item import (
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts
-from orderwright.domain.returns import ReturnStatus
-from orderwright.domain.text import Text, upper_first
+from orderwright.domain.text import upper_first
 
 _SHIPPED_IN_SHOP = "If the goods have left, cancel them here, and write them off if they came from your stock."
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
@@ -74,24 +71,6 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             action=advice,
             actions=tuple(actions),
         )
-
-
-def restock_items(view: OrderView) -> Iterator[Item]:
-    """Yield the returns that the shop connector opened for a refund with a restock, until their goods arrive."""
-    for number, item in view.returns.by_number.items():
-        if item.status is ReturnStatus.APPROVED and view.process.shop.is_connector(item.opened.by):
-            units = format_units(as_ordered(view.placed.bundles, item.opened.units))
-            receive = Action(ActionName.RECEIVE_RETURN, view.order_id, number=number, when=Condition.GOODS_ARE_BACK)
-            yield Item(
-                kind=Kind.RETURN,
-                key=f"return-{number}-restocked",
-                tag=f"return {number} not received",
-                problem=Text(
-                    f"Return {number} (", units, ") was refunded and restocked in the shop, but is not in stock here"
-                ),
-                action="Receive it without another refund. If the goods will not come back, cancel the return.",
-                actions=(receive, Action(ActionName.CANCEL_RETURN, view.order_id, number=number)),
-            )
 
 
 def _can_stop_goods(view: OrderView) -> bool:

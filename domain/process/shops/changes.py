@@ -1,8 +1,10 @@
 """Decide whether an operator must review an imported order that was later changed in the online shop."""
 
+from orderwright.domain.process.core.attention_item import Action, ActionName
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected
+from orderwright.domain.text import Text, Wording
 
 UNPAID_SUFFIX = " (unpaid at import)"
 """The suffix of `SettledElsewhere.by` for an order that was imported unpaid. It is stored, so it must never change."""
@@ -45,3 +47,21 @@ def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
         for key, event in conflicts.items()
         if key not in view.process.dismissed and (not event.hold or event.hold in view.order.holds)
     }
+
+
+def rounding_tolerance(view: OrderView) -> int:
+    """Return by how much two amounts for the same goods can differ, because the shop rounds each line differently."""
+    return len(view.placed.lines)
+
+
+def undeducted_refunds(view: OrderView) -> int:
+    """Return the connected shop's refunds that have neither repaid a debt nor been deducted by a return."""
+    return max(0, view.process.shop.unexplained_refunds() - sum(credit.deducted for credit in view.returns.credits))
+
+
+def link_to_shop(view: OrderView) -> tuple[str, tuple[Action, ...]]:
+    """Return the order's page in the shop, as words that follow "in the shop" and as the dashboard's button."""
+    read = view.process.shop.last_read
+    if not (read and read.url):
+        return "", ()
+    return Text(Wording(f" ({read.url})", "")), (Action(ActionName.OPEN_IN_SHOP, view.order_id),)

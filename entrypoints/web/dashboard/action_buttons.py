@@ -100,8 +100,9 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
     """Return the route arguments for each thing that a button can refer to."""
     order = {"order_id": decode_id(action.order_id)}
     # Without units, the form suggests the whole parcel, and asks what an earlier refund was for.
-    lacking = action.units if action.reason and action.name is not ActionName.REFUND_UNITS else ()
-    lines = {f"line-{units.line}": units.quantity for units in lacking}
+    is_lacking = action.reason and action.name is not ActionName.REFUND_UNITS
+    named = action.units if is_lacking or action.name is ActionName.RECEIVE_RETURN else ()
+    lines = {f"line-{units.line}": units.quantity for units in named}
     return {
         "": {},
         "order": order,
@@ -109,8 +110,10 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
         "parcel": {**order, "number": action.parcel},
         "units": {**order, "number": action.parcel, "units": 1 if lines else None, **lines},
         "uncompensated": {**order, "resolution": "none"},
+        "restock": {**order, "number": action.parcel, "resolution": "none", "restock": 1},
         "unbilled": {**order, "unbilled": 1},
         "return": {**order, "number": action.number},
+        "receipt": {**order, "number": action.number, "units": 1 if lines else None, **lines},
         "step": {**order, "step": action.step, "parcel": action.parcel, "step_key": action.item},
         "stock": {"warehouse": action.warehouse or None, "sku": decode_id(action.sku)},
         "transfer": {
@@ -207,11 +210,12 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.RESHIP_PARCEL: _RESHIP_OR_REFUND,
     ActionName.REFUND_PARCEL: _RESHIP_OR_REFUND,
     ActionName.CLOSE_PARCEL: _RESHIP_OR_REFUND,
+    ActionName.RESTOCK_PARCEL: ("resolve_parcel_form", "Restock", "restock"),
     ActionName.RETURN_UNBILLED: ("create_return_form", "Create return", "unbilled"),
     ActionName.APPROVE_RETURN: ("approve_return_form", "Approve", "return"),
     ActionName.REJECT_RETURN: ("reject_return_form", "Reject", "return"),
     ActionName.CANCEL_RETURN: ("cancel_return_form", "Cancel return", "return"),
-    ActionName.RECEIVE_RETURN: ("receive_return_form", "Receive", "return"),
+    ActionName.RECEIVE_RETURN: ("receive_return_form", "Receive", "receipt"),
     ActionName.BUY_RETURN_LABEL: ("buy_return_label_form", "Buy label", "return"),
     ActionName.REFUND_RETURN: _SETTLE_RETURN,
     ActionName.EXCHANGE_RETURN: _SETTLE_RETURN,
@@ -238,6 +242,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.END_BREAKER_OVERRIDE: _VIEW_PIPELINE,
     ActionName.CHECK_SHOP: _VIEW_PIPELINE,
     ActionName.SYNC_SHOP: _VIEW_PIPELINE,
+    ActionName.OPEN_IN_SHOP: ("open_in_shop", "Open in the shop", "order"),
     ActionName.RUN_DOCTOR: _VIEW_PIPELINE,
 }
 """The route, the title and the key in `_targets` of each action's button."""

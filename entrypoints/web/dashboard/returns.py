@@ -7,11 +7,12 @@ from typing import Any
 
 from werkzeug import Request, Response
 from werkzeug.exceptions import Forbidden
+from werkzeug.utils import redirect
 
 from orderwright.application.commands.validation import one_of
 from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility, order_charges
@@ -164,6 +165,14 @@ def return_label(context: RequestContext, number: int, order_id: str) -> Respons
     return file_response("return-label", file.content(), file.media_type)
 
 
+def open_in_shop(context: RequestContext, order_id: str) -> Response:
+    """Redirect to the order's page in the administration of its connected shop."""
+    read = context.order_view(order_id).paid_order().process.shop.last_read
+    if not (read and read.url):
+        raise NotFound("this order has no page in a connected shop")
+    return redirect(read.url)
+
+
 def receive(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Restock or write off the units that arrived. With the operate role, optionally settle the return too."""
     settles = context.request.form.get("resolution", SETTLE_LATER) != SETTLE_LATER
@@ -278,6 +287,7 @@ def _charge_details(context: RequestContext, command: SettlingCommand) -> Iterat
 
 ROUTES = (
     Route("/return-label/<int:number>/<key:order_id>", "return_label", Role.OPERATE, return_label),
+    Route("/open-in-shop/<key:order_id>", "open_in_shop", Role.LOOK, open_in_shop),
     Route("/returns", "returns", Role.LOOK, index),
     *action_routes("/create-return/<key:order_id>", "create_return", create, action_form),
     *action_routes("/approve-return/<int:number>/<key:order_id>", "approve_return", approve, action_form),

@@ -1,7 +1,7 @@
 """Derive the status, goods and money of a Shopify order from its GraphQL representation."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
@@ -12,7 +12,7 @@ from orderwright.application.imports.order_conversion import Details
 from orderwright.application.imports.shopify_graphql import GraphqlOrder, numeric_id
 from orderwright.application.imports.value_parsers import JsonObject, parse_currency
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Refund, RefundLine, Shipment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.shopify.client import Model, parse
@@ -209,6 +209,7 @@ class _Payment(NamedTuple):
     itemized: int = 0
     refunded_tax: int | None = None
     pending_refunds: int = 0
+    refunds: Sequence[Refund] = ()
     uncaptured: int = 0
     is_paid: bool = False
 
@@ -294,6 +295,9 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         itemized=payment.itemized,
         refunded_tax=payment.refunded_tax,
         pending_refunds=payment.pending_refunds,
+        refunds=payment.refunds,
+        returned={key: shipped[key] + unshipped[key] - line.current_quantity for key, line in lines.items()},
+        url=f"{settings.url.rstrip('/')}/admin/orders/{numeric_id(order.id)}",
         restocked={key: units for key, units in returned.items() if key in lines},
         counter_movements=[] if is_ignored_test else list(_counter_movements(order, physical, location)),
         reserved=_reserved(order, physical, location),
@@ -456,14 +460,25 @@ def _payment(order: _Order) -> _Payment:
         currency = parse_currency(order.current_total_price_set.presentment_money.currency_code)
         return parse_spreadsheet_amount(money.presentment_money.amount, currency, "amount", ".")
 
+    def convert(refund: _Refund) -> Refund:
+        lines = dict[str, RefundLine]()
+        for line in refund.refund_line_items.nodes:
+            key = numeric_id(line.line_item.id)
+            earlier = lines.get(key, RefundLine(0, 0))  # a line is listed once for each way to restock it
+            value = amount(line.subtotal_set) + (0 if order.taxes_included else amount(line.total_tax_set))
+            lines[key] = RefundLine(earlier.quantity + line.quantity, earlier.amount + value)
+        shipping = refund.refund_shipping_lines.nodes
+        return Refund(
+            amount=amount(refund.total_refunded_set),
+            lines=lines,
+            shipping=sum(amount(each.subtotal_amount_set) + amount(each.tax_amount_set) for each in shipping),
+            at=refund.created_at or order.updated_at,
+        )
+
     def named_value(refund: _Refund) -> int:
         """Return the price of the units and the shipping that a refund names. It can pay more or less."""
-        value = 0
-        for line in refund.refund_line_items.nodes:
-            value += amount(line.subtotal_set) + (0 if order.taxes_included else amount(line.total_tax_set))
-        for shipping in refund.refund_shipping_lines.nodes:
-            value += amount(shipping.subtotal_amount_set) + amount(shipping.tax_amount_set)
-        return value
+        converted = convert(refund)
+        return converted.shipping + sum(line.amount for line in converted.lines.values())
 
     def itemized(refund: _Refund) -> int:
         return min(named_value(refund), amount(refund.total_refunded_set))
@@ -494,6 +509,7 @@ def _payment(order: _Order) -> _Payment:
             itemized=min(refunded, sum(map(itemized, order.refunds))),
             refunded_tax=refunded_tax(refunded),
             pending_refunds=sum(amount(each.amount_set) for each in refunds if each.status in _PENDING),
+            refunds=sorted(map(convert, order.refunds), key=lambda refund: refund.at),
             uncaptured=max(0, unreceived) if was_authorized else 0,
             is_paid=status in _COLLECTED and owed <= (0 if status == "PARTIALLY_PAID" else _ROUNDING),
         )

@@ -12,7 +12,7 @@ from orderwright.application.imports.order_conversion import SkipReason
 from orderwright.application.imports.value_parsers import JsonObject, parse_currency, parse_quantity
 from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Refund, RefundLine, Shipment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.woocommerce import shipments
@@ -70,7 +70,9 @@ def snapshot(
         lines=(),
         currency=str(order.get("currency")),
         collected=_is_collected(order),
+        is_paid_on_delivery=on_delivery,
         changes_silently=bool(order.get("refunds")),  # deleting a refund does not modify the order
+        url=f"{settings.url.rstrip('/')}/wp-admin/post.php?post={order['id']}&action=edit",
         raw=source,
     )
     try:
@@ -206,6 +208,7 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
         "refunded": sum(refund.amount("amount", currency) for refund in refunds),
         "itemized": sum(_itemized(refund, order, kinds) for refund in refunds),
         "refunded_tax": sum(_refunded_tax(refund, currency) for refund in refunds),
+        "refunds": [_refund(refund, currency) for refund in refunds],
         "restocked": restocked,
         "lines": [
             ShopLine(
@@ -220,6 +223,24 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
     }
 
 
+def _refund(refund: JsonObject, currency: str) -> Refund:
+    items = [item for item in refund.children("line_items") if _refunded_units(item)]
+    return Refund(
+        amount=refund.amount("amount", currency),
+        lines={
+            meta_data(item).text("_refunded_item_id"): RefundLine(_refunded_units(item), _gross(item, currency))
+            for item in items
+        },
+        shipping=sum(_gross(line, currency) for line in refund.children("shipping_lines")),
+        at=_time(refund.text("date_created_gmt")),
+    )
+
+
+def _gross(line: JsonObject, currency: str) -> int:
+    """Return a line's total with tax. That of a refund's line is negative in the shop."""
+    return sum(JsonObject({key: line.text(key).removeprefix("-")}).amount(key, currency) for key in _GROSS)
+
+
 def _refunded_tax(refund: JsonObject, currency: str) -> int:
     parts = [part for name in ("line_items", "shipping_lines", "fee_lines") for part in refund.children(name)]
     return -sum(part.amount("total_tax", currency) for part in parts)
@@ -231,21 +252,17 @@ def _itemized(refund: JsonObject, order: JsonObject, kinds: Mapping[ProductKey, 
     Staff can type any amount into a line, with a smaller quantity or none. The excess is for unknown goods.
     """
     currency = parse_currency(order.text("currency"))
-
-    def gross(line: JsonObject) -> int:
-        return sum(JsonObject({key: line.text(key).removeprefix("-")}).amount(key, currency) for key in _GROSS)
-
     ordered = {line.text("id"): line for line in order.children("line_items")}
-    total = sum(gross(line) for line in refund.children("shipping_lines"))
+    total = sum(_gross(line, currency) for line in refund.children("shipping_lines"))
     for item in refund.children("line_items"):
         line = ordered.get(meta_data(item).text("_refunded_item_id"))
         if line is None:  # staff have removed it since, perhaps for other goods
             continue
         if kinds.get(product_key(line)) == "virtual":
-            total += gross(item)
+            total += _gross(item, currency)
         elif units := _refunded_units(item):
-            price = gross(line) * units // max(1, line.quantity("quantity"))
-            total += min(gross(item), price) + _ROUNDING * units
+            price = _gross(line, currency) * units // max(1, line.quantity("quantity"))
+            total += min(_gross(item, currency), price) + _ROUNDING * units
     return min(total, refund.amount("amount", currency))
 
 

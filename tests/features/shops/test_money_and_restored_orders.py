@@ -133,7 +133,7 @@ def test_a_return_of_cash_on_delivery_is_owed_only_if_the_customer_has_paid(conn
     shop.settle()
     shop.fake.cancel(order)  # the customer has refused the parcel
     shop.settle()
-    assert shop.problems(order) == ["The order was cancelled in the shop after goods had shipped"]
+    assert shop.problems(order) == []
 
 
 @pytest.mark.parametrize("platform", ["shopify"])
@@ -194,7 +194,7 @@ def test_a_restock_of_shipped_units_asks_staff_to_receive_a_return(connect_in_me
     shop.settle()
     assert len(shop.problems(order)) == 1
     [item] = [item for item in shop.items(order) if item.kind == "return"]
-    assert item.command == f"orderwright returns receive {order} 1 --restock --no-refund"
+    assert item.command == f"orderwright returns receive {order} 1 --restock"
     shop.follow_advice(order, kinds={"return"}, true={"goods_are_back"})
     shop.settle()
     assert (shop.problems(), shop.fake.available("CUP"), shop.emails()) == ([], 18, [])

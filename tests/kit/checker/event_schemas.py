@@ -426,6 +426,8 @@ SHAPES |= {
         "paid_order_id": "key",
         "parcel_details?": [{**PARCEL_DETAILS, "units": [UNITS]}],
     },
+    "ReturnRefundedInShop": {**_RETURN, "units": [UNITS], "amount": MONEY, "shipping": "amount", "by": "nonblank"},
+    "ReturnRestockedInShop": {**_RETURN, "units": [UNITS], "is_trusted": "flag"},
     "ReturnLabelRequested": {**_RETURN, "by": "nonblank"},
     "ReturnLabelCallStarted": {**_RETURN, **RESPONSE, "operation": {"buy", "refund"}, "address": "amount"},
     "ReturnLabelPurchased": {**_RETURN, **SHAPES["LabelPurchased"], "tracking_url": "text"},
@@ -596,6 +598,7 @@ SHAPES_2["StockBackordered"] = {
 }
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
+SHAPES_3["ShopOrderRead"] = {**SHAPES_2["ShopOrderRead"], "url?": "nonblank", "is_paid_on_delivery?": "flag"}
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}

@@ -533,7 +533,7 @@ def _return_rules(events: Sequence[Event]) -> Iterator[str]:
     """Check each return and its label separately. The numbers of credits and links can refer to other orders."""
     histories: dict[tuple[int, str], list[Event]] = {}
     for event in events:
-        if event.type not in {"ReturnCredited", "ReplacementLinked"}:
+        if event.type not in {"ReturnCredited", "ReplacementLinked", "ReturnRefundedInShop", "ReturnRestockedInShop"}:
             machine = _RETURN_LABEL if event.type.startswith("ReturnLabel") else _RETURN
             histories.setdefault((event.data["number"], machine), []).append(event)
     for (_, machine), history in histories.items():

@@ -190,25 +190,32 @@ class FakeWooCommerce(FakeShop):
             found["shipping_lines"] = [found["shipping_lines"][0] | {"method_title": title}]
             self._save(found)
 
-    def refund(self, order, units=None, *, amount=0, restock=True, with_quantities=True):
-        """Without `with_quantities`, staff type each line's amount and leave its quantity empty."""
+    def refund(self, order, units=None, *, amount=0, restock=True, with_quantities=True, fee=0, shipping=False):
+        """Without `with_quantities`, staff type each line's amount and leave its quantity empty.
+
+        `fee` is withheld from each line's amount.
+        """
         with self.lock:
             found, template = self._order(order, "processing", "on-hold", "completed"), RECORDINGS["refund-partial"]
             lines = [(self._find_line(found, sku), sku, quantity) for sku, quantity in (units or {}).items()]
-            amount = sum(self._prices[self._skus[sku]] * quantity for _, sku, quantity in lines) or amount
+            amount = sum(self._prices[self._skus[sku]] * quantity - fee for _, sku, quantity in lines) or amount
+            amount += (_SHIPPING + _SHIPPING_TAX) * shipping
             left = _cents(found["total"]) + sum(_cents(refund["total"]) for refund in found["refunds"])
             if not (found["date_paid"] and 0 < amount <= left) or any(
                 not line or quantity > line["quantity"] - self._refunded(found, line) for line, _, quantity in lines
             ):
                 raise NotPossible("the refund exceeds what is left")
             refund = template | {"id": next(self._ids), "amount": _decimal(amount), "line_items": []}
+            if shipping:
+                totals = {"total": _decimal(-_SHIPPING), "total_tax": _decimal(-_SHIPPING_TAX)}
+                refund["shipping_lines"] = [found["shipping_lines"][0] | totals]
             for line, sku, quantity in lines:
                 if restock and with_quantities and _reduced(line):
                     self._reduce_to(line, max(_reduced(line) - quantity, 0))
                     restocked = _count(line, "_restock_refunded_items") + quantity
                     _set_meta(line, "_restock_refunded_items", str(restocked))
                 meta = [_meta("_refunded_item_id", str(line["id"]))]
-                amounts = _amounts(-self._prices[self._skus[sku]] * quantity)
+                amounts = _amounts(fee - self._prices[self._skus[sku]] * quantity)
                 named = -quantity if with_quantities else 0
                 refund["line_items"].append(
                     line | amounts | {"id": next(self._ids), "quantity": named, "meta_data": meta}

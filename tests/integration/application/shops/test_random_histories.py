@@ -43,7 +43,7 @@ def run(connect, platform, seed):
 BUGS = {
     "infrastructure.shops.woocommerce.snapshots._itemized": (lambda *_: 10**6, "ships after its money was returned"),
     "infrastructure.shops.woocommerce.snapshots._is_collected": (lambda _: True, "owes money that the shop does not"),
-    "application.shops.refunds.follow_restocks": (lambda *_: None, "was undone"),
+    "application.shops.returns.follow_restocks": (lambda *_, **__: None, "was undone"),
     "application.shops.restored_orders.pass_on_payment": (
         lambda *_: None,
         "owes money|does not settle|ships after its money was returned",  # staff repay the wrong debt
