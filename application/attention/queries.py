@@ -237,6 +237,14 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         )
         advice = "Count the SKU there, because some units of the transfer may have been booked twice."
         actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
+    elif kind is Kind.SHOP_SYNC and row.step == "pending":  # for this kind, that column has the row's decision
+        advice = (
+            "Import it if its goods must still ship. If they have shipped, complete it in the shop instead. If you "
+            "ship it by hand, ignore it and deduct its stock."
+        )
+        shop_order_id = row.key.removeprefix(f"shop-{row.subject}-")
+        names = (ActionName.IMPORT_SHOP_ORDER, ActionName.IGNORE_SHOP_ORDER)
+        actions = tuple(Action(name, service=row.subject, item=shop_order_id) for name in names)
     elif kind is Kind.SHOP_SYNC:
         advice = (
             "Fix the cause; Orderwright then tries again. If you ship the order by hand, first complete it in the "

@@ -134,7 +134,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
     has_goods = any(not lines[units.line].digital for units in kept)
     shows_prices = kept and not is_gift and not view.is_free_replacement()
     return OrderContent(
-        id=decode_id(view.order_id),
+        id=view.shop_number() or decode_id(view.order_id),
         ordered_at=placed.ordered_at or placed.placed_at,
         status=_status(view, {parcel.status for parcel in parcels}, is_complete=not unshipped),
         parcels=parcels,

@@ -28,6 +28,7 @@ from orderwright.domain.process.shipping.goods_checks import (
     removal_times,
 )
 from orderwright.domain.process.shipping.printouts import is_on_paper
+from orderwright.domain.process.shops.changes import can_still_ship, goods_to_ship
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address, by_line
 
@@ -246,7 +247,10 @@ class ReleaseOrder(OrderCommand):
 
     def notice(self, after: OrderView) -> str:
         holds = () if after.order.closed else after.order.holds
-        return f"the order is still on hold: {', '.join(holds)}" if holds else ""
+        if holds:
+            return f"the order is still on hold: {', '.join(holds)}"
+        differs_from_shop = after.process.shop.unresolved() and can_still_ship(after) and not after.order.editing
+        return Text("the order ships ", goods_to_ship(after)) if differs_from_shop else ""
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         released = earlier.find(orders.HoldReleased)

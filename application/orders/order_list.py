@@ -4,7 +4,7 @@ The search finds orders by what customers tell support staff: a tracking number,
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 from unicodedata import normalize
@@ -14,7 +14,7 @@ from orderwright.application.files.text_files import strip_invisible
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.health_queries import Stall
 from orderwright.application.projections import query_interface
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import MAX_ID_LENGTH, decode_id, encode_id
 
 MAX_MATCHES = 200
 MAX_TEXT_LENGTH = 1_000
@@ -91,9 +91,29 @@ class OrderListQuery:
         found = self.models.on_primary().search(
             number[1] if number else None, _tracking_numbers(text), limit=MAX_MATCHES + 1
         )
+        numbered = self.by_shop_number(number[1] if number else text)
+        if numbered and not number:
+            return Matches(numbered[:MAX_MATCHES], len(numbered) <= MAX_MATCHES, text)
+        found = [*((order_id, "") for order_id in numbered), *found]
         order_ids = list(dict.fromkeys(order_id for order_id, _ in found[:MAX_MATCHES]))
         term = number[1] if number else " ".join(sorted({tracking for _, tracking in found}))
         return Matches(order_ids, len(found) <= MAX_MATCHES, term)
+
+    def by_shop_number(self, text: str) -> list[str]:
+        """Return the orders that have this number in a connected shop, or these digits as all digits of that number.
+
+        If there are any, an order with this ID comes first.
+        """
+        text = text.removeprefix("#")
+        if not (text and text.isprintable() and len(text) <= MAX_ID_LENGTH):
+            return []
+        return self.models.on_primary().by_shop_number(text, encode_id(text), limit=MAX_MATCHES + 1)
+
+    def shop_numbers(self, order_ids: Iterable[str]) -> dict[str, str]:
+        """Return, by order ID, the numbers that connected shops show instead of these IDs."""
+        encoded = {encode_id(order_id): order_id for order_id in order_ids}
+        found = self.models.on_primary().shop_numbers(list(encoded)) if encoded else {}
+        return {encoded[order_id]: number for order_id, number in found.items()}
 
     def customers_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that used this address, for `OrderFilter.customers`."""

@@ -27,6 +27,8 @@ class ShopOrderRow:
     - `uncounted`: the units by SKU that the shop has reserved and no order in Orderwright includes.
     - `included`: the reserved units by SKU, if the shop's stock figures include them.
     - `problem`: why the order needs attention, or empty.
+    - `decision`: for an order from before the start date, `pending` once it was listed, then `import` or `ignore`.
+    - `number`: the number by which the shop knows an imported order, if that is not its ID.
     """
 
     shop_order_id: str
@@ -38,6 +40,8 @@ class ShopOrderRow:
     uncounted: Mapping[str, int] = field(default_factory=dict)
     included: Mapping[str, int] = field(default_factory=dict)
     problem: str = ""
+    decision: str = ""
+    number: str = ""
 
 
 class ShopHealth(NamedTuple):
@@ -79,6 +83,15 @@ class ShopStore(Protocol):
     def wake_problems(self, shop: str) -> None:
         """Make the orders due that have a problem or a failure."""
 
+    def decide(self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str]) -> Sequence[str]:
+        """Store the decision in those of these rows that are not imported and have an `earlier` one. Return their IDs.
+
+        The rows lose their problem and become due. Without `ids`, this concerns all rows that have a problem.
+        """
+
+    def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        """Return each of these numbers with the encoded ID of each order that has it in any shop, ignoring case."""
+
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
         """Return due rows: imported orders first, then the oldest."""
 
@@ -89,7 +102,10 @@ class ShopStore(Protocol):
         """Return the existing rows of these orders."""
 
     def save(self, shop: str, rows: Sequence[tuple[ShopOrderRow, timedelta | None]], guard: Guard) -> None:
-        """Store each row with the delay until its next read. A row that was woken since its `due_at` stays due."""
+        """Store each row with the delay until its next read. A row that was woken since its `due_at` stays due.
+
+        A stored decision other than `pending` stays, because an operator may have made it since the row was read.
+        """
 
     def has_unread(self, shop: str) -> bool:
         """Return whether a listed change has not been read, or a report may be in progress."""

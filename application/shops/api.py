@@ -68,6 +68,8 @@ class OrderSnapshot:
     """An order as the shop has it now. Amounts are in minor units of `currency`, in which the customer paid.
 
     - `exported`: the order for conversion. Its `skip_reasons` are not used.
+    - `number`: the number by which the shop and the customer know the order, if that is not `exported.number()`.
+    - `paid_at`: when the first payment was made or authorized, if the shop shows one.
     - `reason`: completes "the order is ..." for the statuses `unpaid`, `blocked` and `ignored`, such as "on hold in the
       shop". It contains no personal data.
     - `needs_attention`: the status is `blocked` or `unpaid`, and only a person can change that.
@@ -97,6 +99,8 @@ class OrderSnapshot:
     created_at: datetime
     updated_at: datetime
     status: ShopStatus
+    number: str = ""
+    paid_at: datetime | None = None
     reason: str = ""
     needs_attention: bool = False
     payment_warnings: Sequence[str] = ()
@@ -125,7 +129,11 @@ class OrderSnapshot:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ParcelReport:
-    """A shipped parcel. `units` holds quantities by the shop's line ID, and is never empty. `tracking` can be."""
+    """A shipped parcel. `units` holds quantities by the shop's line ID, and is never empty. `tracking` can be.
+
+    `goods` holds the quantity and name of what has really shipped, which differs from the shop's lines after a swap in
+    Orderwright. `is_last` means that no other parcel will be reported.
+    """
 
     number: int
     units: Mapping[str, int]
@@ -133,6 +141,8 @@ class ParcelReport:
     carrier: str
     tracking_url: str
     is_pickup: bool = False
+    goods: Sequence[tuple[int, str]] = ()
+    is_last: bool = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""Apply an address that changed in the connected shop, and report changes of the service, texts or total.
+"""Apply an address that changed in the connected shop, and report a service, a text or a total that differs.
 
 A read stores no personal data. It stores a keyed hash of each value that differs from the order as imported, and an
 empty string for a value that does not. A value has changed if its hash differs from that of the last read.
@@ -18,10 +18,13 @@ from orderwright.application.shops.conversion import describe_refusal, service_d
 from orderwright.application.shops.draft import Draft
 from orderwright.application.submission import OrderSubmission, parse_ship_to
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import Service
+from orderwright.domain.order import Service, ShippingAddressChanged
 from orderwright.domain.personal import Person
+from orderwright.domain.process.core.shop_connection import ADDRESS, DETAILS, TOTAL, ShopConflictDetected
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 from orderwright.domain.values import Address, Money, format_money
+
+_METHOD = "shipping-method"  # the subject of a conflict; it is stored
 
 
 def original_person(draft: Draft) -> Person | None:
@@ -46,11 +49,18 @@ def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
 
 
 def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None:
-    """Apply an address that has changed since the last read, or report why it cannot be applied."""
+    """Apply an address that has changed in the shop. While that is refused, it is a conflict and each read tries again."""
     if draft.view.placed.service is Service.PICK_UP:
         return
     draft.update_read(address=address_hash(draft, order, original))
-    if draft.new_read.address == draft.last_read.address:
+    is_new = draft.new_read.address != draft.last_read.address
+    pending = list(draft.view.process.shop.unresolved(ADDRESS).values())
+    if not (is_new or pending):
+        return
+    if _has_same_address(draft, order):
+        draft.agree(ADDRESS)
+        return
+    if not is_new and (_was_moved_after(draft, pending[-1]) or not can_still_ship(draft.view)):
         return
     was_completed = draft.last_read.is_finished  # the shop has shown it as completed after everything had shipped
     problem = "parcels had already shipped" if has_shipped(draft.view) and not was_completed else ""
@@ -59,20 +69,51 @@ def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None
             refusal = draft.run(ChangeAddress, address=_address(order))
         except CommandRefused as invalid:
             refusal = invalid
-        if refusal:
-            problem = describe_refusal(refusal)
+        if not refusal:
+            draft.agree(ADDRESS)
+        if not refusal and problem:  # the other parcels get the new address, so both sides now agree
+            draft.conflict(f"the address changed in the shop, but {problem}")
+        problem = describe_refusal(refusal) if refusal else ""
     if problem:
-        draft.conflict(f"the address changed in the shop, but {problem}")
+        draft.differ(ADDRESS, f"the address changed in the shop, but {problem}", is_new=is_new)
 
 
 def check_details(draft: Draft, order: OrderSnapshot, original: Person, options: ImportOptions) -> None:
-    """Report the changes for which there is no command. Call this after the lines were applied."""
+    """Report the differences for which there is no command. Call this after the lines were applied."""
     try:
         submission = to_submission(order, options)
     except CommandRefused:
         return
+    _check_service_and_texts(draft, order, submission, original)
+    _check_swapped_texts(draft, order, original)
+    _check_total(draft, order, submission.total)
+    doubt = service_doubt(order, options)
+    if not doubt:
+        draft.agree(_METHOD)
+    elif order.updated_at > draft.last_read.modified_at and can_still_ship(draft.view):
+        as_imported = draft.view.order.original or draft.view.placed
+        draft.differ(_METHOD, f"the order was imported as {as_imported.service}, but {doubt}")
+
+
+def _has_same_address(draft: Draft, order: OrderSnapshot) -> bool:
+    """Return whether the order already goes to the shop's address, as when staff have entered it on both sides."""
+    keys = draft.context.key_store
+    person = keys.decrypt_person(draft.view.placed.person) if keys else None
+    try:
+        return person is not None and person.ship_to == _address(order)
+    except CommandRefused:
+        return False
+
+
+def _was_moved_after(draft: Draft, conflict: ShopConflictDetected) -> bool:
+    """Return whether an operator has changed the address since the conflict, so that the shop's must not replace it."""
+    events = draft.history()
+    later = events[events.index(conflict) :] if conflict in events else []
+    return any(isinstance(event, ShippingAddressChanged) for event in later)
+
+
+def _check_service_and_texts(draft: Draft, order: OrderSnapshot, submission: OrderSubmission, original: Person) -> None:
     as_imported = draft.view.order.original or draft.view.placed
-    before = draft.last_read
     changed_texts = _changed_texts(draft, order, submission, original)
     changes = [f"the options or personalization of {sku}" for sku, _ in changed_texts]
     new_values = [text for _, text in changed_texts]
@@ -83,22 +124,41 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
         changes.append("the customer's note (see the order's comments)")
         new_values.append(submission.note)
     details_hash = _hash(draft, [changes, new_values]) if changes else ""
-    draft.update_read(details=details_hash, total=submission.total)
-    if details_hash != before.details and can_still_ship(draft.view):
-        draft.conflict(f"{' and '.join(changes[:5]) or 'the service, note or personalization'} changed in the shop")
+    draft.update_read(details=details_hash)
+    if details_hash == draft.last_read.details:
+        return
+    if changes and can_still_ship(draft.view):
+        draft.differ(DETAILS, f"{' and '.join(changes[:5])} changed in the shop", is_new=True)
         if has_new_note:
             comment = f"The slip shows the old note. The shop now has: {submission.note or 'no note'}"
             draft.run(AddComment, note=comment[:1000])
-    _check_swapped_texts(draft, order, original)
-    doubt = service_doubt(order, options) if order.updated_at > before.modified_at else ""
-    if doubt and can_still_ship(draft.view):
-        draft.conflict(f"the order was imported as {as_imported.service}, but {doubt}", once=True)
-    has_new_total = before.total not in {0, submission.total}  # 0: imported in another currency, so unknown
-    has_known_cause = draft.new_read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
-    if has_new_total and not has_known_cause and can_still_ship(draft.view):
-        old = format_money(Money(amount=before.total, currency=order.currency))
-        new = format_money(Money(amount=submission.total, currency=order.currency))
-        draft.conflict(f"the total changed in the shop from {old} to {new}")
+    elif not changes:
+        was_followed = not draft.awaits_decision(DETAILS)  # staff may have acted on the change that is now undone
+        draft.agree(DETAILS)
+        if was_followed and can_still_ship(draft.view):
+            draft.conflict("the service, note or personalization changed back in the shop")
+
+
+def _check_total(draft: Draft, order: OrderSnapshot, total: int) -> None:
+    """Report a total that neither an edit of the lines nor a refund explains, until it is the old one or ours again."""
+    before = draft.last_read
+    if draft.new_read.agreed_lines:  # the total belongs to the pending edit
+        return
+    has_new_lines = draft.new_read.lines != (before.agreed_lines or before.lines)
+    has_known_cause = has_new_lines or order.refunded != draft.view.process.shop.refunded
+    is_unexplained = before.total not in {0, total} and not has_known_cause  # 0: imported in another currency
+    difference = before.total_difference + (total - before.total if is_unexplained else 0)
+    view = draft.view
+    our_totals = {view.placed.total.amount, draft.value_kept()}
+    has_our_total = total in our_totals and order.currency == view.placed.total.currency and not view.order.editing
+    if has_our_total or (before.total_difference and not difference):
+        difference = 0
+        draft.agree(TOTAL)
+    elif is_unexplained and can_still_ship(view):
+        old = format_money(Money(amount=total - difference, currency=order.currency))
+        new = format_money(Money(amount=total, currency=order.currency))
+        draft.differ(TOTAL, f"the total changed in the shop from {old} to {new}")
+    draft.update_read(total=total, total_difference=difference)
 
 
 def _changed_texts(

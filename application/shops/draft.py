@@ -7,6 +7,7 @@ from typing import Any
 from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand
+from orderwright.application.orders.commands import ReleaseOrder
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.line_matching import match_edited_lines, match_file_lines, shop_line_id
 from orderwright.domain.bundles import as_ordered
@@ -16,8 +17,15 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, after, on_order
-from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.core.shop_connection import (
+    ShopConflictDetected,
+    ShopConflictResolved,
+    ShopEdit,
+    ShopLine,
+    ShopOrderRead,
+)
+from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
+from orderwright.domain.process.shops.changes import can_still_ship, conflict_key, open_conflicts
 from orderwright.domain.values import Units, by_line
 
 
@@ -59,28 +67,74 @@ class Draft:
     def conflict(
         self, description: str, *, once: bool = False, is_shipped: bool = False, is_payment_in_doubt: bool = False
     ) -> None:
-        """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data.
+        """Ask an operator to decide, and hold whatever has not shipped. `description` must not contain personal data.
 
         `once` skips a description that the order already has. `ShopConflictDetected` defines the other flags.
         """
         earlier = self.view.process.shop.conflicts
         if once and any(conflict.description == description for conflict in earlier):
             return
-        hold_name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
-        conflict = ShopConflictDetected(
-            description=description,
-            hold=hold_name,
-            is_shipped=is_shipped,
-            is_payment_in_doubt=is_payment_in_doubt,
-            at=self.context.now,
-        )
-        self.record(conflict)
-        if hold_name:
-            self.hold(hold_name)
+        self._add_conflict(description, is_shipped=is_shipped, is_payment_in_doubt=is_payment_in_doubt)
+
+    def differ(
+        self, subject: str, description: str, *, is_new: bool | None = None, edit: ShopEdit | None = None
+    ) -> None:
+        """State that the order differs from the shop's in `subject`, which then has one conflict and at most one hold.
+
+        Once an operator has decided on that conflict, only a difference that `is_new` raises another. By default, that is
+        one with another description.
+        """
+        earlier = list(self.view.process.shop.unresolved(subject).values())
+        last = earlier[-1] if earlier else None
+        if is_new is None:
+            is_new = last is None or last.description != description
+        if last and not is_new:
+            is_unchanged = (last.description, last.edit) == (description, edit)
+            if is_unchanged or not self.awaits_decision(subject):
+                return
+        self.replace_conflict(subject, description, subject=subject, edit=edit)
+
+    def replace_conflict(self, old_subject: str, description: str, **fields: Any) -> None:  # noqa: ANN401 - of the event
+        """Record a conflict that takes over the hold of the one about `old_subject`, if there is one."""
+        earlier = self.view.process.shop.unresolved(old_subject).values()
+        hold = next((conflict.hold for conflict in earlier if conflict.hold in self.view.order.holds), "")
+        self.agree(old_subject, kept_hold=hold)
+        self._add_conflict(description, hold=hold, **fields)
+
+    def agree(self, subject: str, *, kept_hold: str = "") -> None:
+        """State that the order no longer differs from the shop's in `subject`. Its conflict and its hold end."""
+        for number, conflict in self.view.process.shop.unresolved(subject).items():
+            self.record(ShopConflictResolved(number=number, at=self.context.now))
+            if conflict.hold != kept_hold and conflict.hold in self.view.order.holds:
+                self.run(ReleaseOrder, name=conflict.hold)
+
+    def compare(self, subject: str, difference: str) -> None:
+        """Call `differ` with the description of a difference, or `agree` if that is empty."""
+        if difference:
+            self.differ(subject, difference)
+        else:
+            self.agree(subject)
+
+    def awaits_decision(self, subject: str) -> bool:
+        """Return whether a conflict about the subject is still listed, or still holds the order."""
+        listed = open_conflicts(self.view)
+        conflicts = self.view.process.shop.unresolved(subject).items()
+        return any(conflict_key(number) in listed or each.hold in self.view.order.holds for number, each in conflicts)
+
+    def _add_conflict(self, description: str, *, hold: str = "", **fields: Any) -> None:  # noqa: ANN401 - of the event
+        if not hold and can_still_ship(self.view):
+            hold = f"shop-{len(self.view.process.shop.conflicts) + 1}"
+        self.record(ShopConflictDetected(description=description, hold=hold, at=self.context.now, **fields))
+        if hold and hold not in self.view.order.holds:
+            self.hold(hold)
 
     def hold(self, name: str) -> None:
         hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=self.context.actor, at=self.context.now)
         self.add(on_order(self.view, hold))
+
+    def history(self) -> list[object]:
+        """Return the stored events of all the order's streams, oldest first."""
+        return [row.event for row in sorted(self.context.history, key=lambda row: row.position)]
 
     def match_lines(self, shop_lines: Sequence[ShopLine]) -> None:
         """Match the lines that an operator added or swapped to these lines of the shop."""
@@ -127,6 +181,10 @@ class Draft:
     def to_ship(self) -> Counter[str]:
         """Return the total of `unshipped` for each line of the shop."""
         return Counter({line_id: lines.total() for line_id, lines in self.unshipped().items()})
+
+    def value_kept(self) -> int:
+        """Return the order's total without the units that are cancelled or about to be."""
+        return gross_value(self.view.placed, units_not_cancelled(self.view, self.view.order.cancelling_units))
 
     def kept(self) -> Counter[str]:
         """Return the units that have shipped or are still to ship, by the ID of the shop's line."""

@@ -1,16 +1,22 @@
 """Turn the lines that were edited or refunded in the shop into a cancellation or an edit, or else into a conflict.
 
-Only a change since the last read has an effect, so what an operator changed in Orderwright stays. If both sides removed
-the same units, they are removed once.
+The shop's lines are compared with the *agreed* lines, which are the last ones that both sides had in common. A
+difference between those has an effect only as far as the order here still differs from the shop's. So what an operator
+changed in Orderwright stays, and units that both sides removed are removed once.
+
+An edit that is refused stays pending: the agreed lines stay as they are, and each read tries it again. A refund is never
+pending, because its money has gone. It is applied on its own at once, or else an operator decides.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
 from unicodedata import normalize
 
 from msgspec import structs
 
+from orderwright.application.commands.command import Transition
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.orders.edit_order import EditOrder
@@ -18,52 +24,91 @@ from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import unreported_units
+from orderwright.application.submission import OrderSubmission
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.order import CancelReason
+from orderwright.domain.order import CancellationRequested, CancelReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine
-from orderwright.domain.process.core.shop_connection import ShopLine
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.order.events import EditRequested
+from orderwright.domain.process.core.shop_connection import LINES, ShopEdit, ShopLine, ShopOrderRead, ShopRefundRecorded
+from orderwright.domain.process.shops.changes import goods_revision
+from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 
 @dataclass(slots=True)
 class _Difference:
-    """What to `remove` by line number and to `add` by the shop's line ID. Any of the `doubts` prevents all of it."""
+    """What to `remove` by line number and to `add` by the shop's line ID. Any doubt or obstacle prevents all of it."""
 
     remove: Counter[int] = field(default_factory=Counter)
     add: Counter[str] = field(default_factory=Counter)
     changes: list[str] = field(default_factory=list)  # what the shop changed, for the description of a conflict
-    doubts: list[str] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)  # only an operator can settle these
+    obstacles: list[str] = field(default_factory=list)  # a later read may no longer find these
     is_payment_in_doubt: bool = False
+    edit: ShopEdit | None = None  # for an operator to accept
+
+    def description(self) -> str:
+        changes = ", ".join(self.changes[:10]) or "its lines"
+        causes = list(dict.fromkeys(self.doubts + self.obstacles))
+        return f"the order changed in the shop ({changes}), but {'; '.join(causes[:3])}"
 
 
 def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
     """Apply the shop's lines. Return False if they must wait for a pending edit or cancellation."""
     lines = _with_lines_turned_digital(draft, order)
-    if lines == draft.last_read.lines:
+    last = draft.last_read.lines
+    pending = draft.last_read.agreed_lines or _agreed_in_earlier_release(draft)
+    state = draft.view.order
+    has_new_refund = _has_new_refund(draft, order, lines)
+    if lines == last and (not pending or has_new_refund or state.editing or state.cancelling):
+        draft.update_read(agreed_lines=pending)
         return True
+    agreed = last if has_new_refund else pending or last
     draft.match_lines(lines)
     draft.update_read(lines=lines)
-    difference = _compare(draft, lines)
-    state = draft.view.order
+    difference = _compare(draft, agreed, lines)
     if state.editing or (state.cancelling and difference.add):
-        draft.update_read(lines=draft.last_read.lines)
+        draft.update_read(lines=last)
         return False
-    difference.doubts += _doubts(draft, order, lines)
-    if not difference.doubts and (difference.add or difference.remove):
+    _find_doubts(draft, order, lines, difference)
+    if not (difference.doubts or difference.obstacles) and (difference.add or difference.remove):
         try:
             _apply(draft, order, difference, options)
         except CommandRefused as refusal:
-            difference.doubts.append(describe_refusal(refusal))
+            difference.obstacles.append(describe_refusal(refusal))
             difference.is_payment_in_doubt = order.refunded > draft.view.process.shop.refunded
-    if difference.doubts:
-        changes = ", ".join(difference.changes[:10]) or "its lines"
-        doubts = list(dict.fromkeys(difference.doubts))
-        description = f"the order changed in the shop ({changes}), but {'; '.join(doubts[:3])}"
-        draft.conflict(description, is_payment_in_doubt=difference.is_payment_in_doubt)
+
+    if has_new_refund:
+        _report_refund(draft, difference)
+        draft.update_read(agreed_lines=_with_same_change(pending, last, lines) if pending else ())
+    elif difference.doubts:
+        if lines != last or draft.awaits_decision(LINES):
+            draft.replace_conflict(LINES, difference.description())
+        draft.agree(LINES)
+        draft.update_read(agreed_lines=())
+    elif difference.obstacles:
+        draft.differ(LINES, difference.description(), is_new=lines != last, edit=difference.edit)
+        draft.update_read(agreed_lines=agreed)
+    else:
+        draft.agree(LINES)
+        draft.update_read(agreed_lines=())
     return True
+
+
+def edit_arguments(edit: ShopEdit, paid_by: str) -> dict[str, Any]:
+    """Return the arguments of `EditOrder`. Without `paid_by`, the new lines become cheaper by the amount that is due."""
+    remove = dict(by_line(edit.remove)) or None
+    if paid_by:
+        return {"add": edit.add, "remove": remove, "paid_by": paid_by if edit.due else None}
+    left_to_waive = edit.due
+    add = []
+    for line in edit.add:
+        amount = max(0, line.amount - left_to_waive)
+        left_to_waive -= line.amount - amount
+        add.append(structs.replace(line, amount=amount, tax=line.tax * amount // max(1, line.amount)))
+    return {"add": add, "remove": remove}
 
 
 def cancel(draft: Draft, lines: Mapping[int, int] | None = None) -> CommandRefused | None:
@@ -105,37 +150,106 @@ def _with_lines_turned_digital(draft: Draft, order: OrderSnapshot) -> tuple[Shop
     return tuple(sorted([*order.lines, *turned_digital], key=lambda line: line.id))
 
 
-def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> Iterator[str]:
-    """Yield the reasons why the shop's lines may not say what its staff want."""
-    refunded_before = {line.id: line.refunded for line in draft.last_read.lines}
-    removed_ids = refunded_before.keys() - {line.id for line in lines}
+def _report_refund(draft: Draft, difference: _Difference) -> None:
+    """Report a refund that was not applied. A pending edit cannot be accepted until the next read has updated it."""
+    pending = list(draft.view.process.shop.unresolved(LINES).values())
+    if difference.doubts or difference.obstacles:
+        draft.replace_conflict(LINES, difference.description(), is_payment_in_doubt=difference.is_payment_in_doubt)
+    elif pending:
+        draft.differ(LINES, pending[-1].description, is_new=False)
+
+
+def _has_new_refund(draft: Draft, order: OrderSnapshot, lines: Sequence[ShopLine]) -> bool:
+    """Return whether the shop has made or deleted a refund since the last read."""
+    last_read = draft.last_read
+    if order.refunded > draft.view.process.shop.refunded or order.pending_refunds > last_read.pending_refunds:
+        return True
+    refunded_before = {line.id: line.refunded for line in last_read.lines}
+    return any(line.refunded != refunded_before.get(line.id, 0) for line in lines)
+
+
+def _with_same_change(
+    agreed: Sequence[ShopLine], before: Sequence[ShopLine], now: Sequence[ShopLine]
+) -> tuple[ShopLine, ...]:
+    """Return the agreed lines with the change from `before` to `now`, so that the pending edit stays the same."""
+    quantities = Counter({line.id: line.quantity for line in agreed})
+    quantities.update({line.id: line.quantity for line in now})
+    quantities.subtract({line.id: line.quantity for line in before})
+    refunded = {line.id: line.refunded for line in now}
+    skus = {line.id: line.sku for line in (*now, *agreed)}
+    return tuple(
+        ShopLine(id=line_id, sku=sku, quantity=max(0, quantities[line_id]), refunded=refunded.get(line_id, 0))
+        for line_id, sku in sorted(skus.items())
+    )
+
+
+def _agreed_in_earlier_release(draft: Draft) -> tuple[ShopLine, ...]:
+    """Return the lines before an edit that an earlier release refused as unpaid, if its conflict is still open."""
+    conflicts = list(draft.view.process.shop.unresolved(LINES).values())
+    if not draft.awaits_decision(LINES):
+        return ()
+    agreed: tuple[ShopLine, ...] = ()
+    is_after_conflict = False
+    for event in draft.history():
+        is_after_conflict = is_after_conflict or event in conflicts
+        if is_after_conflict and isinstance(event, ShopRefundRecorded):
+            return ()  # the refund has changed the lines too, so an operator must decide
+        if not is_after_conflict and isinstance(event, ShopOrderRead):
+            agreed = event.lines
+    return agreed
+
+
+def _was_changed_here_since(draft: Draft) -> bool:
+    """Return whether an operator has edited the order or cancelled units since the shop last changed its lines."""
+    if draft.new_read.lines != draft.last_read.lines:
+        return False
+    is_changed = False
+    lines: tuple[ShopLine, ...] = ()
+    for event in draft.history():
+        if isinstance(event, ShopOrderRead) and event.lines != lines:
+            lines = event.lines
+            is_changed = False
+        elif isinstance(event, EditRequested | CancellationRequested):
+            is_changed = is_changed or not draft.view.process.shop.is_connector(event.by)
+    return is_changed
+
+
+def _find_doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...], result: _Difference) -> None:
+    """Add the reasons why the shop's lines may not say what its staff want."""
+    last_read = draft.last_read
+    refunded_before = {line.id: line.refunded for line in last_read.lines}
+    agreed = {line.id: line.quantity for line in last_read.agreed_lines}
+    removed_ids = (refunded_before.keys() | agreed.keys()) - {line.id for line in lines}
     cause = unreadable_amounts(order) if removed_ids else ""
     if cause:
-        yield cause
-    if order.updated_at < draft.last_read.modified_at:
-        yield "the shop shows an older version of the order, perhaps from a backup"
+        result.obstacles.append(cause)
+    if order.updated_at < last_read.modified_at:
+        result.doubts.append("the shop shows an older version of the order, perhaps from a backup")
     shipped = draft.shipped()
     unreported = unreported_units(draft, order)
     for line in lines:
-        has_new_refund = line.refunded > refunded_before.get(line.id, 0)
+        if line.refunded <= refunded_before.get(line.id, 0):
+            continue
         covers_shipped = shipped[line.id] > line.quantity - line.refunded
-        if has_new_refund and covers_shipped and unreported[line.id]:  # so staff cannot have meant a return
-            yield f"{shipped[line.id]} x {line.sku} had already shipped"
+        if covers_shipped and unreported[line.id]:  # so staff cannot have meant a return
+            result.doubts.append(f"{shipped[line.id]} x {line.sku} had already shipped")
+        if agreed and line.quantity > agreed.get(line.id, 0):
+            result.doubts.append(f"the shop does not show that the added units of {line.sku} are paid for")
+            result.is_payment_in_doubt = True
 
 
-def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
-    """Compare each line of the last read with the shop's current line. A missing line counts as a quantity of 0."""
-    before = {line.id: line for line in draft.last_read.lines}
+def _compare(draft: Draft, agreed: tuple[ShopLine, ...], lines: tuple[ShopLine, ...]) -> _Difference:
+    """Compare each agreed line with the shop's current line. A missing line counts as a quantity of 0."""
+    before = {line.id: line for line in agreed}
     current = {line.id: line for line in lines}
     unshipped = draft.unshipped()
     shipped = draft.shipped()
-    if has_removal(draft.last_read.lines, lines):
+    if has_removal(agreed, lines):
         before = _without_refused_additions(draft, before, current)
     difference = _Difference()
     for line_id, line in (before | current).items():
-        absent = ShopLine(id=line_id, sku=line.sku, quantity=0)
-        old = before.get(line_id, absent)
-        new = current.get(line_id, absent)
+        old = before.get(line_id, ShopLine(id=line_id, sku=line.sku, quantity=0))
+        new = current.get(line_id, ShopLine(id=line_id, sku=line.sku, quantity=0))
         _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
     return difference
 
@@ -143,9 +257,9 @@ def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
 def _without_refused_additions(
     draft: Draft, before: dict[str, ShopLine], current: dict[str, ShopLine]
 ) -> dict[str, ShopLine]:
-    """Return the last read without the units that the shop added and that never became part of the order.
+    """Return the lines without the units that the shop added and that never became part of the order.
 
-    Staff can save a size change in two steps. The addition alone is refused as unpaid, so it counts again with the
+    Staff can save a size change in two steps. If an operator had to decide on the addition, it counts again with the
     removal. Otherwise, the removal would cancel the goods and list their price as owed.
     """
     all_units = tuple(Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in draft.view.placed.lines)
@@ -171,7 +285,7 @@ def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped
     if newly_refunded > 0:
         result.changes.append(f"{newly_refunded} x {sku} refunded")
     if unshipped and has_new_sku:
-        result.doubts.append(f"the SKU {old.sku} is now {new.sku}")
+        result.obstacles.append(f"the SKU {old.sku} is now {new.sku}")
     elif newly_refunded < 0 and excess < 0:
         result.doubts.append(
             f"a refund of {sku} was deleted after its units were cancelled, so they will not ship and no money is listed "
@@ -196,20 +310,48 @@ def _apply(draft: Draft, order: OrderSnapshot, difference: _Difference, options:
     """Cancel or edit. A higher total counts as paid only if the shop shows the payment. Raises `CommandRefused`."""
     if not difference.add:
         refusal = cancel(draft, difference.remove)
-    else:
-        edit = {"add": _new_lines(order, difference.add, options), "remove": dict(difference.remove) or None}
-        refusal = draft.run(EditOrder, **edit)
-        if refusal and refusal.field == "payment":  # the edit costs more than the customer has paid so far
-            if order.received is None or not order.collected:
-                raise CommandRefused("the shop does not show that the customer has paid the higher total")
-            refusal = draft.run(EditOrder, **edit, paid_by=order.exported.shop)
+        if refusal:
+            raise CommandRefused(refusal.reason)
+        return
+    submission = to_submission(order, options)
+    edit = _priced_edit(draft, submission, difference)
+    is_paid = order.received is not None and order.collected
+    # A discount on the whole order can pay for a dearer line, although our other lines keep their prices.
+    is_same_currency = order.currency == draft.view.placed.total.currency
+    is_discounted = is_same_currency and submission.total <= draft.value_kept() and not order.refunded
+    difference.edit = edit
+    if edit.due and not (is_paid or is_discounted):
+        raise CommandRefused("the shop does not show that the customer has paid the higher total")
+    if _was_changed_here_since(draft):
+        raise CommandRefused("it was then changed in Orderwright too")
+    refusal = draft.run(EditOrder, **edit_arguments(edit, order.exported.shop if is_paid else ""))
     if refusal:
+        difference.edit = None
         raise CommandRefused(refusal.reason)
 
 
-def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions) -> list[NewLine]:
+def _priced_edit(draft: Draft, submission: OrderSubmission, difference: _Difference) -> ShopEdit:
+    """Return the edit with what it costs beyond the payment. Raises `CommandRefused` if no payment makes it possible."""
+    view = draft.view
+    add = _new_lines(submission, difference.add)
+    remove = difference.remove
+    command = EditOrder(draft.order_id, add=add, remove=dict(remove) or None)
+    try:
+        changes = command.decide(view, draft.context)
+    except CommandRefused as refusal:
+        if refusal.field != "payment":
+            raise CommandRefused(refusal.reason) from refusal
+        changes = replace(command, paid_by=view.placed.shop).decide(view, draft.context)
+    [request] = Transition.of(view, changes).find(EditRequested)
+    lines = view.placed.lines_by_number()
+    units = tuple(Units(line=number, sku=lines[number].sku, quantity=count) for number, count in remove.items())
+    return ShopEdit(
+        add=tuple(add), remove=units, due=request.due, total=submission.total, revision=goods_revision(view)
+    )
+
+
+def _new_lines(submission: OrderSubmission, added: Counter[str]) -> list[NewLine]:
     """Price the added units like the rest of their line in the shop."""
-    submission = to_submission(order, options)
     lines = []
     for line, tax_less_discount in zip(submission.lines, prorate_tax_and_discount(submission).lines, strict=True):
         quantity = added[line.line_id or ""]

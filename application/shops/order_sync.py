@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -20,14 +21,29 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased, ShippingAddressChanged
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
-from orderwright.domain.process import AttentionDismissed, OrderView
+from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
-from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, STATUS_HOLD, ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import (
+    ADDRESS,
+    DETAILS,
+    ENDED,
+    EXPECTED_UNITS,
+    LINES,
+    MISSING,
+    ORDER_MISSING,
+    STATUS_HOLD,
+    TOTAL,
+    ShopOrderRead,
+    ShopRefundRecorded,
+)
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Money, format_money
 
-_STILL_EXPECTED = "nothing is left to ship, but the shop still expects"  # stored, so it must never change
+BRIEF_WAIT = timedelta(minutes=30)
+"""How long an order can wait for something in the shop, such as the end of a hold, before that needs attention."""
+_UNREADABLE = "unreadable"  # subjects of conflicts; they are stored
+_REOPENED = "reopened"
 _EDIT_MUST_WAIT = "edited in the shop while another change is in progress"
 
 
@@ -87,7 +103,8 @@ class SyncShopOrder(OrderCommand):
         if self.order is None:
             return set()
         last_read = view.process.shop.last_read or first_read(view, self.order, "")
-        if lines.has_removal(last_read.lines, self.order.lines):  # it can complete an addition that was refused
+        is_pending = last_read.agreed_lines or view.process.shop.unresolved(LINES)
+        if is_pending or lines.has_removal(last_read.lines, self.order.lines):  # it can complete a refused addition
             return {encode_id(line.sku) for line in self.order.lines if line.sku}
         before = {line.id: line.quantity for line in last_read.lines}
         return {encode_id(line.sku) for line in self.order.lines if line.sku and line.quantity > before.get(line.id, 0)}
@@ -123,17 +140,19 @@ class SyncShopOrder(OrderCommand):
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
         lacks_lines = not order.lines and order.status not in ENDED
         cause = unreadable_amounts(order) if lacks_lines else ""
+        draft.agree(MISSING)
+        draft.compare(_UNREADABLE, cause and f"the order cannot be read from the shop: {cause}")
         if cause:
-            draft.conflict(f"the order cannot be read from the shop: {cause}", once=True)
             return SyncResult(draft.view, draft.changes)
         if _is_restored(draft, order) and restored_orders.can_continue(draft, order, self.options):
             return SyncResult(draft.view, draft.changes, uncounted=order.reserved, is_restored=True)
 
         draft.update_read(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
-        draft.update_read(url=order.url)
+        draft.update_read(url=order.url, number=order.number)
         lines.check_cancellations(draft)
         order = _check_moved_lines(draft, order)
         self._follow(draft, order, original, is_first_read=is_first_read)
+        _end_irrelevant_differences(draft, order)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
         has_work = bool(report) or draft.view.has_unshipped_goods()
@@ -145,12 +164,13 @@ class SyncShopOrder(OrderCommand):
 
         missing = _missing_units(draft, order)
         if is_completed or order.status in ENDED or not missing:
-            _dismiss_expected_units(draft)
+            draft.agree(EXPECTED_UNITS)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
         owes_nothing = refunds.unsettled_debt(draft.view) <= 0  # a refund in the shop may still remove the units
         if is_done_here and missing and owes_nothing:
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
-            draft.conflict(f"{_STILL_EXPECTED} {goods}; remove them or end the order there", once=True)
+            expected = f"the shop still expects {goods}; remove them or end the order there"
+            draft.differ(EXPECTED_UNITS, f"nothing is left to ship, but {expected}")
         should_complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
         is_emptied = is_done_here and not missing and not has_shipped_all  # all goods were removed before any shipped
         is_blocked = order.needs_attention and not has_work  # for example, by a full refund that names no units
@@ -201,7 +221,7 @@ class SyncShopOrder(OrderCommand):
         if not hold_reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft):
             hold_reason = "being refunded in the shop"
         _hold_or_release(draft, hold_reason)
-        draft.update_read(status=order.status, reason=hold_reason)
+        draft.update_read(status=order.status, reason=hold_reason, is_brief=_is_brief(draft, order, hold_reason))
 
 
 def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Person | None) -> bool:
@@ -215,15 +235,19 @@ def _check_moved_lines(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     expected = {line.id: line.sku for line in order.lines if line.quantity and order.status == "open"}
     for line in draft.view.placed.lines:
         if line.digital and line.line_id in expected:
-            draft.conflict(
+            draft.differ(
+                f"moved-{line.number}",
                 f"the shop now expects {expected[line.line_id]} to ship from here, but it was imported as a line "
                 "that does not; undo that change in the shop, or ship it by hand",
-                once=True,
             )
+        elif line.digital and order.status in shipments.ACTIVE:
+            draft.agree(f"moved-{line.number}")
     moved = [line.id for line in draft.last_read.lines if line.id in order.lines_elsewhere]
     has_moved_away = any(draft.to_ship()[line_id] for line_id in moved)
     if has_moved_away and order.status in shipments.ACTIVE:
-        return replace(order, status="blocked", reason="split between this location and another one")
+        return replace(
+            order, status="blocked", reason="split between this location and another one", needs_attention=True
+        )
     return order
 
 
@@ -231,7 +255,7 @@ def _missing_from_shop(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
     has_parcel_to_report = shipments.unreported_parcels(draft) and draft.last_read.status not in ENDED
     if can_still_ship(draft.view) or has_parcel_to_report or refunds.unsettled_debt(draft.view) > 0:
-        draft.conflict(ORDER_MISSING, once=True)
+        draft.differ(MISSING, ORDER_MISSING)
     return SyncResult(draft.view, draft.changes)
 
 
@@ -259,7 +283,9 @@ def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
             f"the order is no longer {before.status} in the shop, but it stays cancelled here; to ship it, create a new order in the shop"
         )
     elif before.is_finished and order.status == "open" and before.status != "open":
-        draft.conflict("the order was reopened in the shop after everything had shipped")
+        draft.differ(_REOPENED, "the order was reopened in the shop after everything had shipped", is_new=True)
+    elif order.status == "completed":
+        draft.agree(_REOPENED)
 
 
 def _cancel_unshipped(draft: Draft, order: OrderSnapshot) -> None:
@@ -282,12 +308,25 @@ def _hold_or_release(draft: Draft, reason: str) -> None:
         draft.hold(STATUS_HOLD)
 
 
-def _dismiss_expected_units(draft: Draft) -> None:
-    """End the conflict about units that the shop expected, because staff have removed them or ended the order there."""
-    for key, conflict in open_conflicts(draft.view).items():
-        if conflict.description.startswith(_STILL_EXPECTED):
-            note = draft.context.encrypt(draft.view, "the shop no longer expects the units")
-            draft.record(AttentionDismissed(item=key, by=draft.context.actor, note=note, at=draft.context.now))
+def _end_irrelevant_differences(draft: Draft, order: OrderSnapshot) -> None:
+    """End the conflicts about the contents of an order that is cancelled on both sides, with nothing shipped."""
+    if order.status in ENDED and not (can_still_ship(draft.view) or draft.shipped()):
+        for subject in (LINES, TOTAL, ADDRESS, DETAILS):
+            draft.agree(subject)
+
+
+def _is_brief(draft: Draft, order: OrderSnapshot, reason: str) -> bool:
+    """Return whether the order waits for something that usually ends by itself, and has not waited for long yet."""
+    if not reason or order.needs_attention or order.status in ENDED:
+        return False
+    if not draft.last_read.reason:
+        return True
+    waiting_since = draft.context.now
+    for read in reversed(draft.context.recorded(ShopOrderRead)):
+        if not read.reason:
+            break
+        waiting_since = read.at
+    return draft.last_read.is_brief and draft.context.now - waiting_since < BRIEF_WAIT
 
 
 def _missing_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:

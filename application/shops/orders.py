@@ -22,9 +22,9 @@ from orderwright.application.intake.outcomes import Accepted, Refused
 from orderwright.application.orders.commands import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops import conversion, restored_orders
+from orderwright.application.shops import conversion, older_orders, restored_orders
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.order_sync import SyncResult, SyncShopOrder
+from orderwright.application.shops.order_sync import BRIEF_WAIT, SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.shops.return_receipts import finish_returns
 from orderwright.application.submission import OrderSubmission, Refusal
@@ -34,7 +34,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
-from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
+from orderwright.domain.process.core.shop_connection import ENDED, LINES, ShopOrderRead
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money, format_money
 
@@ -213,16 +213,20 @@ class ShopOrders:
         """
         # A row has `uncounted` units if an earlier read found goods that the shop had reserved for this order.
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
-        is_missed = order.status == "completed" and was_open
+        is_missed = order.status == "completed" and (was_open or row.decision == older_orders.IMPORT)
+        if row.decision == older_orders.IGNORE:
+            return self._not_imported(row, order, why="ignored by an operator")
         has_goods = any(line.quantity > line.refunded for line in order.lines)
         is_unreadable = not order.lines and order.status not in ENDED and conversion.unreadable_amounts(order)
         if not has_goods and not is_unreadable and order.status not in ENDED:
             is_all_refunded = order.lines and order.status == "open" and order.created_at >= cursor.start
             return self._not_imported(row, order, problem=_LEFT_OPEN if is_all_refunded else "", why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
-            is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
-            problem = "is open, but older than the start date. Ship it by hand, or have an administrator import it"
-            return self._not_imported(row, order, problem=problem if is_recent else "", why="older than the start date")
+            row = replace(row, decision=older_orders.decision_after_read(row, order, cursor))
+            if row.decision != older_orders.IMPORT:
+                return self._older(row, order)
+        elif row.decision == older_orders.PENDING:  # the order has ended, or the start date has moved
+            row = replace(row, decision="")
         if order.status != "open" and not is_missed:
             problem = f"is {order.reason}" if order.needs_attention else ""
             return self._not_imported(row, order, problem=problem, why=order.reason or order.status)
@@ -232,6 +236,20 @@ class ShopOrders:
             return self._refused(row, order, refusal)
         doubt = conversion.service_doubt(order, self._options) if order.status == "open" else ""
         return self._not_imported(row, order, problem=doubt) if doubt else submission
+
+    def _older(self, row: ShopOrderRow, order: OrderSnapshot) -> Outcome:
+        """List an order from before the start date while it is open."""
+        if order.status != "open":
+            return self._not_imported(row, order, why=f"older than the start date, and {order.reason or order.status}")
+        units = [
+            f"{line.quantity - line.refunded} x {line.sku}" for line in order.lines if line.quantity > line.refunded
+        ]
+        goods = ", ".join([*units[:5], "and more"] if len(units) > 5 else units)
+        facts = f"ordered {order.created_at.astimezone(self._options.zone):%Y-%m-%d}, {goods}"
+        state = "paid and open" if order.collected else "open"
+        outcome = self._not_imported(row, order, problem=f"is {state}, but older than the start date ({facts})")
+        commands = f"`orderwright shops import {self._name} {order.id}` or `shops ignore`"
+        return replace(outcome, delay=DAILY, action="older", detail=f"{state} ({facts}); run {commands}")
 
     def _import(
         self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]], incident: str = ""
@@ -281,7 +299,8 @@ class ShopOrders:
         label = self._import_id(order)
         row = self._after_read(row, order, order.reserved)
         if problem and order.status not in _FINAL:
-            row = replace(row, problem=f"Order {label} of the shop {self._name} {problem}")
+            name = f"{order.number} (ID {label})" if order.number else label
+            row = replace(row, problem=f"Order {name} of the shop {self._name} {problem}")
             return Outcome(row=row, delay=self._recheck_delay(order), label=label, action="problem", detail=problem)
         delay = DAILY if row.uncounted else None
         if order.status == "blocked":
@@ -295,11 +314,16 @@ class ShopOrders:
         if is_found or not row.writing_until or row.writing_until <= self._handler.now():
             row = replace(row, writing=0, writing_until=None)
         delay = DAILY if is_open else None
-        if order and (order.status == "blocked" or row.writing or order.pending_refunds):
+        shop = result.view.process.shop
+        may_end_silently = shop.unresolved(LINES) and result.view.order.holds  # as when a product gets its old SKU back
+        if order and (order.status == "blocked" or row.writing or order.pending_refunds or may_end_silently):
             delay = self._recheck_delay(order)
+        if order and shop.is_waiting_briefly():  # a later read finds that the wait lasts
+            delay = min(self._recheck_delay(order), BRIEF_WAIT / 6)
         may_change_silently = order is not None and order.changes_silently and can_still_ship(result.view)
         if may_change_silently or result.is_restored:  # a successor waits until the cancellation has finished
             delay = timedelta(seconds=self._settings.poll_s)
+        row = replace(row, number=order.number if order else row.number)
         label = decode_id(row.order_id)
         problem = f"Order {label} of the shop {self._name} {_LEFT_OPEN}" if result.is_left_open else ""
         return Outcome(

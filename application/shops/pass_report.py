@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 from orderwright.application.ports.shop_store import ShopOrderRow
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 
-Action = Literal["import", "update", "report", "complete", "skip", "problem", "stock", "stock later"]
+Action = Literal["import", "update", "report", "complete", "skip", "older", "problem", "stock", "stock later"]
 
 
 class Entry(NamedTuple):

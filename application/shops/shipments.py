@@ -7,7 +7,9 @@ from dataclasses import replace
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
 from orderwright.application.shops.draft import Draft
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.shop_connection import ParcelReported
 from orderwright.domain.process.shops.changes import can_still_ship
@@ -55,7 +57,8 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
     for number, parcel in unreported_parcels(draft).items():
         if order.status not in ACTIVE:
             status = order.reason or f"{order.status} in the shop"
-            draft.conflict(f"parcel {number} has shipped, but the order is {status}", once=True)
+            if not draft.new_read.is_brief:
+                draft.differ(f"report-{number}", f"parcel {number} has shipped, but the order is {status}")
             continue
         remaining = Counter({line.id: line.quantity for line in order.lines})
         for shipment in order.shipments:
@@ -75,6 +78,8 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
                 carrier=carrier,
                 tracking_url=shipped.tracking_url,
                 is_pickup=parcel.is_pickup(),
+                goods=_goods(draft.view, parcel),
+                is_last=len(unreported_parcels(draft)) == 1 and not draft.view.has_unshipped_goods(),
             )
         mark_reported(draft, number)
     return None
@@ -101,6 +106,13 @@ def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
     """Record that the shop has the parcel as `shipment`, or else that the parcel is not to be reported."""
     tracking = _tracking(draft.view.fulfillments[number])
     draft.record(ParcelReported(parcel=number, shipment=shipment, tracking=tracking, at=draft.context.now))
+    draft.agree(f"report-{number}")
+
+
+def _goods(view: OrderView, parcel: Fulfillment) -> list[tuple[int, str]]:
+    lines = view.placed.lines_by_number()
+    ordered = as_ordered(view.placed.bundles, parcel.units)
+    return [(units.quantity, lines[units.line].name or decode_id(units.sku)) for units in ordered]
 
 
 def _tracking(parcel: Fulfillment) -> str:
@@ -200,4 +212,6 @@ def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
             draft.conflict(f"the shipment of parcel {report.parcel} was removed in the shop", once=True)
         elif tracking not in {report.tracking, shipments[report.shipment].tracking}:
             description = f"the shop lacks the corrected tracking number {tracking} of parcel {report.parcel}"
-            draft.conflict(description, once=True)
+            draft.differ(f"tracking-{report.parcel}", description)
+        else:
+            draft.agree(f"tracking-{report.parcel}")

@@ -10,11 +10,12 @@ import typer
 
 from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
-from orderwright.entrypoints.cli.arguments import parse_time_option
+from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_time_option
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.write_commands import DryRun
+from orderwright.entrypoints.cli.needs_attention import ItemKey
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, DryRun, execute
 
 if TYPE_CHECKING:
     from orderwright.application.shops.pass_report import Entry
@@ -22,6 +23,10 @@ if TYPE_CHECKING:
 app = group("shops", "Connect a WooCommerce or Shopify shop: read its orders, and report parcels and stock to it.")
 
 Shop = Annotated[str, typer.Argument(help="name of the shop in the `shops` setting")]
+OlderOrders = Annotated[
+    list[str] | None, typer.Argument(metavar="ID...", help="the shop's own IDs, as `attention list` shows them")
+]
+AllOlderOrders = Annotated[bool, typer.Option("--all", help="all older orders that `attention list` shows")]
 LEASE_WAIT_S = 90.0
 _TOTALS = {
     "import": "order(s) imported",
@@ -29,6 +34,7 @@ _TOTALS = {
     "report": "parcel(s) reported",
     "stock": "stock figure(s) changed",
     "skip": "order(s) skipped",
+    "older": "older order(s) to import or ignore",
     "problem": "problem(s)",
 }
 
@@ -96,6 +102,34 @@ def sync(
                 raise
 
 
+@command(app, "accept", options=WRITE_OPTIONS)
+def accept(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    item: ItemKey,
+    difference: Annotated[
+        str, typer.Option(metavar="paid|waived", help="whether the customer has paid the higher price, or you waive it")
+    ],
+) -> int:
+    """Give an order the lines that it has in the shop, and end their conflict. This command moves no money."""
+    from orderwright.application.shops.accept_lines import AcceptShopLines
+
+    return execute(cli, AcceptShopLines(checked_id(order_id), item=item, difference=difference))  # type: ignore[arg-type]
+
+
+@command(app, "import")
+def import_older(cli: Cli, shop: Shop, ids: OlderOrders = None, *, every: AllOlderOrders = False) -> None:
+    """Import open orders from before the start date, at the connector's next pass. They then ship."""
+    cli.echo(f"the next pass imports {_decide(cli, shop, ids, 'import', every=every)} order(s)")
+
+
+@command(app, "ignore")
+def ignore_older(cli: Cli, shop: Shop, ids: OlderOrders = None, *, every: AllOlderOrders = False) -> None:
+    """Stop listing open orders from before the start date. Orderwright does not ship them."""
+    cli.echo(f"ignored {_decide(cli, shop, ids, 'ignore', every=every)} order(s)")
+
+
 @command(app, "disconnect")
 def disconnect(cli: Cli, shop: Shop) -> None:
     """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
@@ -118,6 +152,19 @@ def disconnect(cli: Cli, shop: Shop) -> None:
             for state in (State.CLOSED, None):
                 breakers.force(name, state, duration=None, who=cli.actor, why="the shop was disconnected")
     cli.echo(f"disconnected the shop {shop}")
+
+
+def _decide(cli: Cli, shop: str, ids: list[str] | None, decision: str, *, every: bool) -> int:
+    from orderwright.application.shops import older_orders
+    from orderwright.entrypoints.bootstrap import shops
+
+    if bool(ids) == every:
+        raise Usage("give either the IDs of the orders or --all")
+    with cli.runtime() as runtime:
+        store = shops.progress(runtime)
+        if store.cursor(shop) is None:
+            raise Usage(f"no shop named {shop} is connected")
+        return len(older_orders.decide(store, shop, ids or None, decision, actor=cli.actor))
 
 
 def _show(cli: Cli, entries: Iterable["Entry"], prefix: str) -> int:

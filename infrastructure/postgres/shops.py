@@ -51,6 +51,13 @@ class PostgresShops:
     def wake_problems(self, shop: str) -> None:
         self._run("wake_problems", shop=shop)
 
+    def decide(self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str]) -> Sequence[str]:
+        keys = None if ids is None else [*ids]
+        return [key for (key,) in self._run("decide", shop=shop, ids=keys, decision=decision, earlier=[*earlier])]
+
+    def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        return self._run("numbered", numbers=list(numbers))
+
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
         return [_row(row) for row in self._run("due", shop=shop, limit=limit)]
 

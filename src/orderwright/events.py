@@ -142,6 +142,8 @@ from orderwright.domain.process.core.events import StepSucceeded as StepSucceede
 from orderwright.domain.process.core.jobs import Step as Step
 from orderwright.domain.process.core.shop_connection import ParcelReported as ParcelReported
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected as ShopConflictDetected
+from orderwright.domain.process.core.shop_connection import ShopConflictResolved as ShopConflictResolved
+from orderwright.domain.process.core.shop_connection import ShopEdit as ShopEdit
 from orderwright.domain.process.core.shop_connection import ShopLine as ShopLine
 from orderwright.domain.process.core.shop_connection import ShopOrderRead as ShopOrderRead
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded as ShopRefundRecorded

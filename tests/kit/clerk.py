@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.payments.commands import WithdrawRefund
+from orderwright.application.shops.accept_lines import AcceptShopLines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
@@ -208,6 +209,9 @@ _COMMANDS = {
     ActionName.REFUND_ALL: lambda order, *_: c.RefundOrder(order),
     ActionName.WITHDRAW_REFUND: _by_number(WithdrawRefund),
     ActionName.REPEAT_EDIT: lambda _, action, facts: facts.lost_edit(action),
+    ActionName.ACCEPT_SHOP_LINES: lambda order, action, _: AcceptShopLines(
+        order, item=action.item, difference=action.reason
+    ),
     ActionName.REPORT_SHIPPED: lambda order, action, facts: c.ShipParcel(
         order, parcel=action.parcel, lines=facts.contents(action), tracking=facts.tracking(action)
     ),

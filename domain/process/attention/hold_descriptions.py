@@ -32,7 +32,7 @@ from orderwright.domain.process.payments.capture_amounts import value_ordered, v
 from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.returns import compensation_advice, found_parcels
-from orderwright.domain.process.shops.changes import conflict_hold_label
+from orderwright.domain.process.shops.changes import conflict_hold_label, goods_to_ship
 from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text, join, product
 
@@ -105,7 +105,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     if name == STATUS_HOLD and in_shop and in_shop.status in ENDED and cancel:
         return "Cancel the rest of the order. If it must ship, restore it in the shop; this hold then ends.", cancel
     if name == STATUS_HOLD and in_shop:
-        return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
+        advice: str = "Change the order in the shop; this hold then ends. Release it only to ship "
+        return Text(advice, goods_to_ship(view), " regardless."), (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
         advice = "Decide the review at the payment provider. Release the hold only to ship without an approval."
         return advice, (override,)
@@ -132,6 +133,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         advice = "Cancel the order, or wait until the dispute is decided. Release it only to ship regardless."
         return advice, (*cancel, override)
     advice = "Review the order, then release or cancel it." if cancel else "Review the order, then release it."
+    if in_shop and cancel and holds[name].reason is HoldReason.SHOP_CHANGE:
+        advice += Text(" Releasing it ships ", goods_to_ship(view), ".")
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)
         effect = "ships the goods and charges" if cancel else "charges"

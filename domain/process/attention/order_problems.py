@@ -20,6 +20,7 @@ from orderwright.domain.process.core.attention_item import (
     dismiss_action,
 )
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.shop_connection import STATUS_HOLD
 from orderwright.domain.process.custom_steps import attention as custom_steps
 from orderwright.domain.process.edits import attention as edits
 from orderwright.domain.process.orders import attention as orders
@@ -163,7 +164,7 @@ def _check_items(view: OrderView) -> Iterator[Item]:
 
 
 def _hold_items(view: OrderView) -> Iterator[Item]:
-    """Yield the holds of an open order, except those that another item explains."""
+    """Yield the holds of an open order, except those that another item explains or that need no decision yet."""
     if view.order.closed:
         return
     for name, hold in view.order.holds.items():
@@ -171,6 +172,8 @@ def _hold_items(view: OrderView) -> Iterator[Item]:
             continue  # the change itself is listed
         if any(conflict.hold == name for conflict in open_conflicts(view).values()):
             continue  # the conflict with the connected shop is listed
+        if name == STATUS_HOLD and view.process.shop.is_waiting_briefly():
+            continue  # staff put an order on hold in order to edit it
         awaits_contents = name == UNKNOWN_CONTENTS and is_held_for_unknown_contents(view)
         if awaits_contents and goods_checks.left_with_unknown_contents(view):
             continue  # the check is listed, and its answer releases the hold

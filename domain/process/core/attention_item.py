@@ -31,6 +31,7 @@ class ActionName(StrEnum):
     CHANGE_ADDRESS = auto()
     SWAP_SKU = auto()
     REPEAT_EDIT = auto()
+    ACCEPT_SHOP_LINES = auto()
     CHANGE_PAYMENT_METHOD = auto()
     CHARGE_AGAIN = auto()
     RECORD_PAID_ELSEWHERE = auto()
@@ -82,6 +83,8 @@ class ActionName(StrEnum):
     CHECK_SHOP = auto()
     SYNC_SHOP = auto()
     OPEN_IN_SHOP = auto()
+    IMPORT_SHOP_ORDER = auto()
+    IGNORE_SHOP_ORDER = auto()
     RUN_DOCTOR = auto()
 
 
@@ -102,6 +105,7 @@ class Condition(StrEnum):
     UNRELATED_REFUND_AND_GOODS_BACK = auto()
     NOT_CAPTURED_AND_GOODS_BACK = auto()  # only in items that earlier releases stored
     ORIGINAL_ARRIVED = auto()
+    DIFFERENCE_IS_PAID = auto()
 
     @property
     def clause(self) -> str:
@@ -112,10 +116,11 @@ class Condition(StrEnum):
 class Action(Struct, frozen=True, omit_defaults=True):
     """An action and its arguments. The order ID and the SKUs are encoded.
 
-    - `item`: the key of the item to dismiss or settle, or of a custom step's run.
+    - `item`: the key of the item to dismiss or settle, or of a custom step's run, or a shop's own ID of an order.
     - `number`: the number of a return, a refund, a dead letter or an edit.
     - `service`: the name of a circuit breaker or of a connected shop.
     - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
+      To accept a shop's lines, it says whether their higher price is `paid` or `waived`.
     - `amount`: what to refund or record as paid. To dismiss or settle, it is what the operator must first pay back.
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
     - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
@@ -279,6 +284,7 @@ _CLAUSES = {
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.PAID_ELSEWHERE: "the customer has paid that amount another way",
+    Condition.DIFFERENCE_IS_PAID: "the customer has paid the difference, or pays it on delivery",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
     Condition.ORIGINAL_ARRIVED: "the lost goods have reached the customer after all",
     Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
@@ -295,6 +301,7 @@ _COMMANDS = {
     ActionName.CHANGE_ADDRESS: "orders change {order} --ship-to FILE",
     ActionName.SWAP_SKU: "orders edit {order} --swap LINE:SKU",
     ActionName.REPEAT_EDIT: "orders edit {order} ...",
+    ActionName.ACCEPT_SHOP_LINES: "shops accept {order} {item} --difference {reason}",
     ActionName.CHANGE_PAYMENT_METHOD: "orders change {order} --payment-token-file FILE",
     ActionName.CHARGE_AGAIN: "orders collect {order} --how again",
     ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere {amount}",
@@ -348,6 +355,8 @@ _COMMANDS = {
     ActionName.CHECK_SHOP: "shops check {service}",
     ActionName.SYNC_SHOP: "shops sync {service}",
     ActionName.OPEN_IN_SHOP: "orders show {order}",
+    ActionName.IMPORT_SHOP_ORDER: "shops import {service} {item}",
+    ActionName.IGNORE_SHOP_ORDER: "shops ignore {service} {item}",
     ActionName.RUN_DOCTOR: "doctor",
 }
 

@@ -104,6 +104,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
         """Return an amount of minor units in the order's currency."""
         return Money(amount=amount, currency=self.placed.total.currency)
 
+    def shop_number(self) -> str:
+        """Return the number by which a connected shop and its customer know the order, or "" if that is its ID."""
+        return self.process.shop.last_read.number if self.process.shop.last_read else ""
+
     def paid_order_id(self) -> str:
         """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
         return self.returns.link.paid_order_id if self.returns.link else self.order_id
@@ -219,7 +223,13 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             | process_events.StepRestored()
         ):
             return _evolve_step(process, event)
-        case shops.ShopOrderRead() | shops.ShopRefundRecorded() | shops.ParcelReported() | shops.ShopConflictDetected():
+        case (
+            shops.ShopOrderRead()
+            | shops.ShopRefundRecorded()
+            | shops.ParcelReported()
+            | shops.ShopConflictDetected()
+            | shops.ShopConflictResolved()
+        ):
             return replace(process, shop=shops.evolve(process.shop, event))
         case _:
             return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))

@@ -7,6 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
+from orderwright.domain.order.editing import NewLine
 from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units
@@ -16,6 +17,22 @@ STATUS_HOLD = "shop-status"
 
 ORDER_MISSING = "the shop no longer has this order; it was deleted, or lost in a restore"
 """The description of a conflict after which the shop's refunds are unknown. It is stored, so it must never change."""
+
+LINES = "lines"
+TOTAL = "total"
+ADDRESS = "address"
+DETAILS = "details"
+MISSING = "missing"
+EXPECTED_UNITS = "expected-units"
+"""Subjects of conflicts. They are stored, so they must never change."""
+
+_SUBJECTS_OF_SENTENCES = {
+    "but the shop does not show that the customer has paid the higher total": LINES,
+    "the total changed in the shop from": TOTAL,
+    ORDER_MISSING: MISSING,
+    "nothing is left to ship, but the shop still expects": EXPECTED_UNITS,
+}
+"""What the descriptions of earlier releases contain, whose conflicts have no subject."""
 
 ENDED = frozenset({"cancelled", "refunded", "trashed"})
 """The statuses in which the shop wants nothing more to ship."""
@@ -48,6 +65,10 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     """The order was imported from the connected shop `shop`, or changed there. The next read is compared with this.
 
     - `reason`: why the order must wait, or empty.
+    - `is_brief`: that wait has begun recently and usually ends by itself, so it needs no attention yet.
+    - `number`: the number by which the shop and the customer know the order, if that is not its ID.
+    - `agreed_lines`: the lines as they were before an edit in the shop that is not applied yet, or else empty.
+    - `total_difference`: by how much the shop's total has changed without an edit of its lines or a refund.
     - `line_ids`: the shop's ID of each line, starting with line 1, or empty where the line's own ID applies.
     - `address`, `details`: keyed hashes of the address and of the shipping service and personalization, if they differ
       from the order as placed.
@@ -94,6 +115,10 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     successor: str = ""
     url: str = ""
     is_paid_on_delivery: bool = False
+    is_brief: bool = False
+    number: str = ""
+    agreed_lines: tuple[ShopLine, ...] = ()
+    total_difference: int = 0
 
     def _summary(self) -> str:
         if self.successor:
@@ -130,26 +155,55 @@ class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
         return f"parcel {self.parcel} {'is recorded in' if self.shipment else 'will not be reported to'} the shop"
 
 
+class ShopEdit(Struct, frozen=True, kw_only=True):
+    """The edit that would give an order the lines of the connected shop. It costs `due` more than the customer has paid.
+
+    `total` is the shop's total with these lines. The edit is valid while the order's edits and cancellations add up to
+    `revision`.
+    """
+
+    add: tuple[NewLine, ...]
+    remove: tuple[Units, ...]
+    due: int
+    total: int
+    revision: int
+
+
 class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any.
 
     `is_shipped` means that the shop has shipped goods which Orderwright could not record as shipped. `is_payment_in_doubt`
     means that the unshipped goods may not be paid for.
+
+    A conflict with a `subject`, such as `lines` or `address`, is resolved when that difference is gone. Any other lasts
+    until an operator decides. `edit` is what an operator can accept.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     description: str
     hold: str
     at: datetime
     is_shipped: bool = False
     is_payment_in_doubt: bool = False
+    subject: str = ""
+    edit: ShopEdit | None = None
 
     def _summary(self) -> str:
         return stored_text(self.description)
 
 
-ShopEvent = ShopOrderRead | ShopRefundRecorded | ParcelReported | ShopConflictDetected
+class ShopConflictResolved(TimelineEvent, frozen=True, kw_only=True):
+    """The conflict with this `number`, counted from 1, has ended: its difference is gone, or a new conflict replaces it."""
+
+    number: int
+    at: datetime
+
+    def _summary(self) -> str:
+        return f"conflict {self.number} with the shop has ended"
+
+
+ShopEvent = ShopOrderRead | ShopRefundRecorded | ParcelReported | ShopConflictDetected | ShopConflictResolved
 
 
 class ShopConnection(Struct, frozen=True, kw_only=True):
@@ -161,10 +215,23 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
     refunds: tuple[ShopRefundRecorded, ...] = ()
     reports: tuple[ParcelReported, ...] = ()
     conflicts: tuple[ShopConflictDetected, ...] = ()
+    resolved: frozenset[int] = frozenset()  # the numbers of conflicts, counted from 1
+
+    def unresolved(self, subject: str | None = None) -> dict[int, ShopConflictDetected]:
+        """Return, by number, the conflicts whose difference remains, whether or not an operator has decided on it."""
+        return {
+            number: conflict
+            for number, conflict in enumerate(self.conflicts, 1)
+            if number not in self.resolved and subject in {None, _subject(conflict)}
+        }
 
     def is_unpaid(self) -> bool:
         """Return whether the shop shows no payment, so that no money can be owed to the customer."""
         return self.last_read is not None and self.last_read.is_unpaid
+
+    def is_waiting_briefly(self) -> bool:
+        """Return whether the order waits for something in the shop that usually ends by itself soon."""
+        return self.last_read is not None and self.last_read.is_brief
 
     def is_connector(self, actor: str) -> bool:
         """Return whether this actor of an event is a shop's connector, and not a person."""
@@ -190,5 +257,13 @@ def evolve(shop: ShopConnection, event: ShopEvent) -> ShopConnection:
             return replace(shop, reports=(*shop.reports, event))
         case ShopConflictDetected():
             return replace(shop, conflicts=(*shop.conflicts, event))
+        case ShopConflictResolved():
+            return replace(shop, resolved=shop.resolved | {event.number})
         case _:
             assert_never(event)
+
+
+def _subject(conflict: ShopConflictDetected) -> str:
+    if conflict.subject or conflict.is_payment_in_doubt:
+        return conflict.subject
+    return next((subject for words, subject in _SUBJECTS_OF_SENTENCES.items() if words in conflict.description), "")

@@ -48,6 +48,8 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
     template, variables = _email_content(view, key)
     if view.placed.language:
         variables = (*variables, ("language", view.placed.language))
+    if view.shop_number():
+        variables = (*variables, ("order_number", view.shop_number()))
     parts = tuple((name, text.parts) for name, text in variables if isinstance(text, Text))
     request = outside.NotifyCustomer(
         key=_idempotency_key(view, key, context.restore),

@@ -15,7 +15,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, A
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import ORDER_MISSING
+from orderwright.domain.process.core.shop_connection import MISSING
 from orderwright.domain.process.payments.balance import balance, refund_limit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.payments.repeated_refunds import awaits_decision, is_repeated_at_provider
@@ -61,7 +61,7 @@ def _outside_advice(view: OrderView) -> str:
         return "The order is cash on delivery, so repay only what the customer has paid. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
-    if any(conflict.description == ORDER_MISSING for conflict in shop.conflicts):
+    if shop.unresolved(MISSING):
         return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
@@ -110,7 +110,9 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
     key = f"{debt}-{owed + view.process.settled.get(debt, 0)}"
     # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     if debt == "outside":
-        is_certain = not (view.process.shop_changes or view.process.shop.conflicts or _refunds_may_be_unrecorded(view))
+        is_certain = not (
+            view.process.shop_changes or view.process.shop.unresolved() or _refunds_may_be_unrecorded(view)
+        )
     else:
         is_certain = debt == "overpayment" or not view.payment.taken_back()  # the total of the lost disputes
     settle = Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from orderwright.domain.process.core.attention_item import (
     Action,
     ActionName,
+    Advice,
     Condition,
     Item,
     Kind,
@@ -15,8 +16,16 @@ from orderwright.domain.process.core.attention_item import (
 )
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts
-from orderwright.domain.text import upper_first
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected
+from orderwright.domain.process.shops.changes import (
+    can_still_ship,
+    conflict_hold_label,
+    goods_revision,
+    goods_to_ship,
+    has_shipped,
+    open_conflicts,
+)
+from orderwright.domain.text import Text, upper_first
 
 _SHIPPED_IN_SHOP = "If the goods have left, cancel them here, and write them off if they came from your stock."
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
@@ -49,19 +58,9 @@ def change_items(view: OrderView) -> Iterator[Item]:
 def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
-        actions = [dismiss_action(view, key)]
+        actions: tuple[Action, ...] = ()
         if conflict.hold and _can_stop_goods(view):
-            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
-            cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
-            if conflict.is_shipped or conflict.is_payment_in_doubt:
-                advice = _SHIPPED_IN_SHOP if conflict.is_shipped else _PAYMENT_IN_DOUBT
-                advice += (
-                    f' Release the hold "{conflict_hold_label(conflict.hold)}" only for goods that must still ship.'
-                )
-                actions = [cancel, replace(release, when=Condition.SHIP_REGARDLESS), *actions]
-            else:
-                advice = "Compare the order with the shop. Correct it if necessary and release its hold, or cancel it."
-                actions = [release, cancel, *actions]
+            advice, actions = _held_conflict_advice(view, key, conflict)
         problem = upper_first(stored_order_text(view, conflict.description))
         yield Item(
             kind=Kind.SHOP_CHANGE,
@@ -69,8 +68,41 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             tag="differs from the shop",
             problem=problem,
             action=advice,
-            actions=tuple(actions),
+            actions=(*actions, dismiss_action(view, key)),
         )
+
+
+def _held_conflict_advice(view: OrderView, key: str, conflict: ShopConflictDetected) -> Advice:
+    """Return the next step for a conflict that holds goods. The advice names the goods that each action ships."""
+    release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+    goods = goods_to_ship(view)
+    if conflict.is_shipped or conflict.is_payment_in_doubt:
+        advice: str = Text(
+            _SHIPPED_IN_SHOP if conflict.is_shipped else _PAYMENT_IN_DOUBT,
+            f' Release the hold "{conflict_hold_label(conflict.hold)}" only for goods that must still ship: it ships ',
+            goods,
+            ".",
+        )
+        return advice, (cancel, replace(release, when=Condition.SHIP_REGARDLESS))
+    edit = conflict.edit
+    if edit and edit.revision == goods_revision(view):
+        accept = Action(ActionName.ACCEPT_SHOP_LINES, view.order_id, item=key)
+        paid = replace(accept, reason="paid", when=Condition.DIFFERENCE_IS_PAID)
+        advice = Text(
+            "Accept the shop's items to ship ",
+            goods_to_ship(view, edit),
+            Text(", with the ", view.money(edit.due), " more as paid or waived") if edit.due else "",
+            ". If you correct the order in the shop instead, this hold ends by itself. Releasing it ships ",
+            goods,
+            ", as before the change.",
+        )
+        waived = replace(accept, reason="waived")
+        return advice, (paid, waived, release, cancel) if edit.due else (waived, release, cancel)
+    advice = "Compare the order with the shop. Correct it if necessary and release its hold, or cancel it."
+    if conflict.subject:
+        advice += " The hold ends by itself once the difference is gone."
+    return Text(advice, " Releasing it ships ", goods, "."), (release, cancel)
 
 
 def _can_stop_goods(view: OrderView) -> bool:

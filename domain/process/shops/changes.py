@@ -1,10 +1,15 @@
 """Decide whether an operator must review an imported order that was later changed in the online shop."""
 
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.core.attention_item import Action, ActionName
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import ShopConflictDetected
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopEdit
 from orderwright.domain.text import Text, Wording
+from orderwright.domain.values import Units, subtract_units
 
 UNPAID_SUFFIX = " (unpaid at import)"
 """The suffix of `SettledElsewhere.by` for an order that was imported unpaid. It is stored, so it must never change."""
@@ -39,9 +44,28 @@ def conflict_hold_label(name: str) -> str:
     return f"shop change {name.removeprefix('shop-')}"
 
 
+def conflict_key(number: int) -> str:
+    return f"conflict-{number}"
+
+
+def goods_revision(view: OrderView) -> int:
+    """Return a number that grows with each edit and cancellation."""
+    return len(view.order.edits) + view.order.cancellations
+
+
+def goods_to_ship(view: OrderView, edit: ShopEdit | None = None) -> str:
+    """Name the unshipped goods as the customer ordered them, now or after the edit."""
+    unshipped = subtract_units(open_units(view.order, view.handed_over()), view.order.cancelling_units)
+    units = as_ordered(view.placed.bundles, unshipped)
+    if edit is None:
+        return format_units(units)
+    added = [Units(line=0, sku=encode_id(line.sku), quantity=line.quantity) for line in edit.add]
+    return format_units([*subtract_units(units, edit.remove), *added])
+
+
 def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
-    """Return, by item key, the conflicts with a connected shop that neither a release nor a dismissal has ended."""
-    conflicts = {f"conflict-{number}": event for number, event in enumerate(view.process.shop.conflicts, 1)}
+    """Return, by item key, the conflicts with a connected shop that are not resolved, released or dismissed."""
+    conflicts = {conflict_key(number): event for number, event in view.process.shop.unresolved().items()}
     return {
         key: event
         for key, event in conflicts.items()

@@ -123,6 +123,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
             "quantity": action.quantity,
         },
         "delivery": {"delivery": action.delivery},
+        "shop_order": {"shop": action.service, "shop_order_id": action.item},
         "dead_letter": {"dead_letter_id": action.number},
     }
 
@@ -192,6 +193,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.CHANGE_ADDRESS: ("address_form", "Change address", "order"),
     ActionName.SWAP_SKU: ("edit_order_form", "Edit items", "order"),
     ActionName.REPEAT_EDIT: ("edit_order_form", "Repeat the edit", "order"),
+    ActionName.ACCEPT_SHOP_LINES: ("accept_shop_lines_form", "Accept the shop's items", "item"),
     ActionName.CHANGE_PAYMENT_METHOD: _VIEW_ORDER,  # the dashboard takes no payment tokens
     ActionName.CHARGE_AGAIN: _COLLECT,
     ActionName.RECORD_PAID_ELSEWHERE: _COLLECT,
@@ -243,6 +245,8 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.CHECK_SHOP: _VIEW_PIPELINE,
     ActionName.SYNC_SHOP: _VIEW_PIPELINE,
     ActionName.OPEN_IN_SHOP: ("open_in_shop", "Open in the shop", "order"),
+    ActionName.IMPORT_SHOP_ORDER: ("import_shop_order_form", "Import", "shop_order"),
+    ActionName.IGNORE_SHOP_ORDER: ("ignore_shop_order_form", "Ignore", "shop_order"),
     ActionName.RUN_DOCTOR: _VIEW_PIPELINE,
 }
 """The route, the title and the key in `_targets` of each action's button."""

@@ -29,6 +29,7 @@ def index(context: RequestContext) -> Page:
         "counts": query.counts(),
         "page": page._replace(items=items),
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
+        "shop_numbers": context.runtime.queries.orders.shop_numbers(item.order_id for item in items if item.order_id),
         "product_names": product_names(context, [item.problem + item.action for item in items]),
         "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,

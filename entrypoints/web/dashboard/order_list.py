@@ -77,6 +77,7 @@ def index(context: RequestContext) -> Page:
         "revealed": revealed,
         "shows_names": context.shows_personal_data(),
         "names": context.customer_names(order.summary.order_id for order in orders),
+        "shop_numbers": queries.orders.shop_numbers(order.summary.order_id for order in orders),
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
         "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": queries.pipeline.behind_s(),

@@ -20,6 +20,7 @@ from orderwright.entrypoints.web.dashboard import (
     search,
     settings_and_users,
     shipping,
+    shop_orders,
     stock,
 )
 
@@ -37,6 +38,7 @@ ROUTES = (
     *search.ROUTES,
     *orders.ROUTES,
     *order_edit.ROUTES,
+    *shop_orders.ROUTES,
     *customer_link.ROUTES,
     *shipping.ROUTES,
     *packing.ROUTES,

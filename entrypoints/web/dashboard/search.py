@@ -56,6 +56,8 @@ def _exact_match(context: RequestContext, text: str) -> Redirect | None:
     queries = context.runtime.queries
     if parcel := queries.pick_list.scan(text):
         return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
+    if len(queries.orders.by_shop_number(text)) > 1:  # one order's ID can be another order's number in the shop
+        return None
     for spelling, encoded in _spellings(text).items():
         if queries.event_log.read_orders([encoded]):
             return Redirect("", "order", {"order_id": spelling})

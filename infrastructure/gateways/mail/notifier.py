@@ -74,7 +74,7 @@ class SmtpNotifier:
         if person.gift_message and request.template not in _EMAILS_ABOUT_MONEY:
             details = replace(details, currency="")
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
-        order = id_encoding.decode_id(request.order_id)
+        order = facts.get("order_number") or id_encoding.decode_id(request.order_id)
         email = self.renderer.render(request.template, facts, order=order, to=customer, details=self._named(details))
         message = compose(email, key=request.key, sender=self.sender, to=to, label=request.label)
         sent = ApprovalIncluded if details.approval == "is_unsent" else CustomerNotified

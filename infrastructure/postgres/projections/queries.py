@@ -26,6 +26,7 @@ from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
 _PRODUCTS = load("products")
+_SHOPS = load("shops")
 _SEARCH = load("order_list")["search"]
 _ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
@@ -62,6 +63,15 @@ class ReadModelQueries:
         arguments = {"number": number, "tracking": list(tracking), "limit": limit}
         rows = self._database.rows(_SEARCH, arguments, prepare=False)
         return [(parse_stream(stream)[1], matched) for stream, matched in rows]
+
+    def by_shop_number(self, text: str, order_id: str, *, limit: int) -> list[str]:
+        """Return the orders whose number in a connected shop matches. If there are any, `order_id` precedes them."""
+        arguments = {"text": text, "order": order_id, "limit": limit}
+        return [found for (found,) in self._database.rows(_SHOPS["by_number"], arguments, prepare=False)]
+
+    def shop_numbers(self, order_ids: Sequence[str]) -> dict[str, str]:
+        """Return the numbers that connected shops have given these orders."""
+        return dict(self._database.rows(_SHOPS["numbers"], {"orders": list(order_ids)}, prepare=False))
 
     def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]:
         """Return whether any order has this SKU, and whether any order ID starts with this text."""

@@ -86,7 +86,7 @@ WHERE q.local > 0 AND q.up_to_here > supply.units
 
 -- name: shop_items
 SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order_id AS key, o.problem_since AS since,
-    o.problem, o.shop
+    o.problem, o.shop, CASE o.order_id WHEN '' THEN o.decision ELSE '' END AS decision
 FROM shop_orders o WHERE o.problem_since IS NOT NULL
 
 -- name: count_requests
@@ -113,7 +113,7 @@ UNION ALL
 FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_summary_v1 s USING (order_id)) AS i
 {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, '', i.shop, '[]', NULL
+(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, i.decision, i.shop, '[]', NULL
 FROM ({shop_items}) AS i {one_page})
 UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.delivery, '', '', NULL, NULL, NULL, '', i.stream, '[]', NULL

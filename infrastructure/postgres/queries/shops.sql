@@ -39,6 +39,36 @@ WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.shop = %(
 UPDATE shop_orders o SET due_at = least(o.due_at, clock_timestamp())
 WHERE o.shop = %(shop)s AND o.due_at IS NOT NULL AND (o.problem <> '' OR o.failures > 0)
 
+-- name: decide
+UPDATE shop_orders o SET decision = %(decision)s, problem = '', problem_since = NULL, due_at = clock_timestamp()
+WHERE o.shop = %(shop)s AND o.order_id = '' AND o.decision = ANY (%(earlier)s::text[])
+  AND (o.shop_order_id = ANY (%(ids)s::text[]) OR (%(ids)s::text[] IS NULL AND o.problem_since IS NOT NULL))
+RETURNING o.shop_order_id
+
+-- name: numbered
+-- The first comparison uses the index `shop_orders_by_number`.
+SELECT n.number, o.order_id FROM unnest(%(numbers)s::text[]) AS n(number) CROSS JOIN LATERAL (
+    SELECT o.order_id FROM shop_orders o
+    WHERE o.number <> '' AND ltrim(regexp_replace(o.number, '[^0-9]', '', 'g'), '0')
+            = ltrim(regexp_replace(n.number, '[^0-9]', '', 'g'), '0')
+      AND upper(o.number) = upper(n.number) OFFSET 0) AS o
+
+-- name: by_number
+WITH numbered AS (
+    SELECT o.order_id FROM shop_orders o
+    WHERE o.number <> '' AND ltrim(regexp_replace(o.number, '[^0-9]', '', 'g'), '0')
+            = ltrim(regexp_replace(%(text)s::text, '[^0-9]', '', 'g'), '0')
+      AND (upper(o.number) = upper(%(text)s) OR %(text)s ~ '^0*[1-9][0-9]*$')
+    LIMIT %(limit)s)
+SELECT %(order)s::text WHERE EXISTS (SELECT FROM numbered)
+  AND EXISTS (SELECT FROM events e WHERE e.stream = 'order-' || %(order)s)
+UNION ALL
+SELECT n.order_id FROM numbered n WHERE n.order_id <> %(order)s
+
+-- name: numbers
+SELECT o.order_id, o.number FROM shop_orders o
+WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.number <> ''
+
 -- name: due
 -- The subquery makes the time a constant, which the index can use.
 SELECT d.* FROM unnest(ARRAY[false, true]) AS k(is_new) CROSS JOIN LATERAL (
@@ -55,7 +85,8 @@ SELECT o.shop_order_id FROM shop_orders o
 WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.shop = %(shop)s
 
 -- name: columns
-o.shop_order_id, o.order_id, o.due_at, o.failures, o.writing, o.writing_until, o.uncounted, o.included, o.problem
+o.shop_order_id, o.order_id, o.due_at, o.failures, o.writing, o.writing_until, o.uncounted, o.included, o.problem,
+    o.decision, o.number
 
 -- name: rows
 SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.shop_order_id = ANY (%(ids)s::text[])
@@ -64,6 +95,7 @@ SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.shop_order_id 
 UPDATE shop_orders o
 SET order_id = %(order_id)s, failures = %(failures)s, writing = %(writing)s, writing_until = %(writing_until)s,
     uncounted = %(uncounted)s, included = %(included)s, is_unread = o.is_unread AND %(failures)s > 0,
+    decision = CASE WHEN o.decision IN ('', 'pending') THEN %(decision)s ELSE o.decision END, number = %(number)s,
     problem = %(problem)s, problem_since = CASE WHEN %(problem)s <> '' THEN coalesce(o.problem_since, clock_timestamp()) END,
     due_at = CASE WHEN o.due_at > %(due_at)s AND o.due_at <= clock_timestamp() AND %(failures)s = 0 THEN o.due_at
         ELSE clock_timestamp() + %(delay)s::interval END

@@ -141,6 +141,7 @@ class _Transaction(Model, frozen=True):
     kind: str
     status: str
     amount_set: _Money
+    processed_at: Time | None = None
 
 
 class _RefundedLine(Model, frozen=True):
@@ -280,6 +281,7 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         created_at=order.created_at,
         updated_at=order.updated_at,
         status=verdict.status,
+        paid_at=_paid_at(order),
         reason=verdict.reason,
         needs_attention=verdict.needs_attention,
         payment_warnings=list(_payment_warnings(order)),
@@ -391,6 +393,11 @@ def _counter_movements(order: _Order, lines: dict[str, _Line], location: str) ->
                 name = f"{numeric_id(refund.id)}-{key}-returned"
                 at = refund.created_at or order.updated_at
                 yield CounterMovement(name, lines[key].ordered_sku, units, at, needs_count=key in shipped_here)
+
+
+def _paid_at(order: _Order) -> datetime | None:
+    payments = [each for each in order.transactions if each.kind != "REFUND" and each.status == "SUCCESS"]
+    return min((each.processed_at for each in payments if each.processed_at), default=None)
 
 
 def _payment_warnings(order: _Order) -> Iterator[str]:

@@ -63,14 +63,16 @@ class WooCommerceApi:
     def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
         """Mark the order before adding the note, so that `read` looks for the note whenever it can exist.
 
-        Without a tracking number, the note only repeats the names of the goods, so the customer does not get it.
+        The customer does not get the note of a last parcel without a tracking number, because the shop's email about
+        the completed order says as much.
         """
         source, path = _source(order), f"/orders/{order.id}"
         if not meta_data(source).has(REPORTED):
             marked = self._client.post(path, {"meta_data": [{"key": REPORTED, "value": "1"}]}, _fields="id,meta_data")
             if not meta_data(JsonObject(marked)).has(REPORTED):
                 raise Poison(f"the shop did not store the order's meta key {REPORTED}; a plugin may be removing it")
-        note = {"note": note_text(source, parcel), "customer_note": notify and bool(parcel.tracking)}
+        has_news = bool(parcel.tracking) or not parcel.is_last
+        note = {"note": note_text(parcel), "customer_note": notify and has_news}
         self._client.post(f"{path}/notes", note)
 
     def complete(self, order: OrderSnapshot) -> None:

@@ -6,18 +6,16 @@ from html import escape
 from urllib.parse import quote, unquote
 
 from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import ParcelReport, Shipment
 
 # The attribute holds the parcel number, the units by line ID, the carrier and the tracking number.
 _REPORT = re.compile(r'<span data-orderwright="(\d{1,9})/((?:\d{1,18}x\d{1,9},?)+)/([^"/]*)/([^"/]*)"')
 
 
-def note_text(order: JsonObject, parcel: ParcelReport) -> str:
+def note_text(parcel: ParcelReport) -> str:
     """Return HTML without words of its own, because the customer's language is unknown."""
-    names = {line.text("id"): plain_text(line.text("name")) for line in order.children("line_items")}
     rows = [f"{parcel.carrier} {parcel.tracking}".strip(), parcel.tracking_url]
-    rows += [f"{quantity} \N{MULTIPLICATION SIGN} {names.get(line, line)}" for line, quantity in parcel.units.items()]
+    rows += [f"{quantity} \N{MULTIPLICATION SIGN} {name}" for quantity, name in parcel.goods]
     text = escape("\n".join(filter(None, rows))).replace("\\", "&#92;")  # WordPress removes backslashes
     units = ",".join(f"{line}x{quantity}" for line, quantity in parcel.units.items())
     data = f"{parcel.number}/{units}/{quote(parcel.carrier, safe='')}/{quote(parcel.tracking, safe='')}"

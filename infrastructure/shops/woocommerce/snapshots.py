@@ -10,7 +10,7 @@ from typing import Any
 from orderwright.application.imports.amount_inference import ExportedAmounts
 from orderwright.application.imports.order_conversion import SkipReason
 from orderwright.application.imports.value_parsers import JsonObject, parse_currency, parse_quantity
-from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder
+from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder, plain_text
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Refund, RefundLine, Shipment
 from orderwright.domain.errors import CommandRefused
@@ -23,7 +23,9 @@ from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
 REPORTED = "_orderwright_notes"
 """The meta key of orders whose notes may report parcels. It saves a request for the notes of every other order."""
 META_KEYS = f"{REPORTED},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_items"
-SUMMARY_FIELDS = "id,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
+SUMMARY_FIELDS = (
+    "id,number,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
+)
 FIELDS = (
     f"{SUMMARY_FIELDS},parent_id,shipping_total,shipping_tax,total_tax,billing,shipping,customer_note,line_items,"
     "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed,date_completed_gmt"
@@ -34,6 +36,7 @@ Related = Callable[[str], list[JsonObject]]
 
 _GROSS = ("total", "total_tax")
 _ROUNDING = 2  # minor units per unit, because the shop rounds its price and its tax separately
+_MAX_NUMBER_LENGTH = 64
 _STATUSES: dict[str, tuple[ShopStatus, str]] = {
     "pending": ("unpaid", "waiting for payment in the shop"),
     "failed": ("unpaid", "unpaid, because its payment failed"),
@@ -64,6 +67,8 @@ def snapshot(
         created_at=_time(order.get("date_created_gmt"), order.get("date_modified_gmt")),
         updated_at=modified_at(order),
         status=status,
+        number=_number(order),
+        paid_at=_time(order["date_paid_gmt"]) if order.get("date_paid_gmt") else None,
         reason=reason,
         needs_attention=status == "blocked",
         exported=exported,
@@ -124,6 +129,14 @@ class _ConnectedOrder(WooCommerceOrder):
 
     def _region_name(self, country: str, code: str) -> str:
         return self._catalog.region_name(country, code) if self._catalog else code
+
+
+def _number(order: Resource) -> str:
+    """Return the number that a plugin has given the order, unless it is the ID or cannot be shown."""
+    value = order.get("number")
+    number = plain_text(str(value)).strip().removeprefix("#") if type(value) in {str, int} else ""
+    is_usable = number.isprintable() and len(number) <= _MAX_NUMBER_LENGTH
+    return number if is_usable and number != str(order["id"]) else ""
 
 
 def _status(name: str, settings: ShopSettings, *, on_delivery: bool) -> tuple[ShopStatus, str]:

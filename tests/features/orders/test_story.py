@@ -44,7 +44,7 @@ SILENT = {
         "AssignmentReduced AssignmentExtended UnitsAdded UnitsRenumbered UnitsTakenOut TrackingNamed ReturnCredited "
         "CustomStepWithdrawn OrderClosed"
     ),
-    "bookkeeping": "PaymentSynced AuthorizationExpiryEstimated PaymentKeysReserved ParcelReported",
+    "bookkeeping": "PaymentSynced AuthorizationExpiryEstimated PaymentKeysReserved ParcelReported ShopConflictResolved",
     "a note, which the page shows under its rule for personal data": "CommentAdded ServiceMessageReceived",
 }
 TYPES = [kind.__name__ for kind in get_args(OrderStreamEvent)]

@@ -36,7 +36,7 @@ def test_the_first_connection_needs_a_start_date_and_ships_no_history(connect):
     assert shop.sql("SELECT name FROM shops UNION SELECT name FROM subscriptions") == []
     assert sorted(entry for entry in preview if entry.action != "stock") == sorted(shop.sync(since=start))
     assert [bool(shop.id(order)) for order in (old, shipped, unpaid, new)] == [False, False, False, True]
-    assert shop.problems() == []
+    assert shop.problems() == shop.problems(old)
 
     fake.change_address(old, "Torstraße 2")
     fake.pay(unpaid)
@@ -69,11 +69,11 @@ def test_changes_become_commands_and_leave_the_operators_changes_alone(connect):
 
     fake.hold(order)
     shop.settle()
-    assert "the order is on hold in the shop" in shop.problems(order)[0]
+    assert list(shop.view(order).order.holds) == ["shop-status"]
     fake.hold(order, held=False)
     shop.advance(60)
     shop.settle()
-    assert shop.problems() == []
+    assert (shop.problems(), shop.view(order).order.holds) == ([], {})
 
     fake.cancel(order)
     shop.settle()

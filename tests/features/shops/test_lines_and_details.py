@@ -112,9 +112,6 @@ def test_a_size_change_that_staff_save_in_two_steps_is_one_edit(connect):
     assert [item.problem for item in shop.items() if item.kind == "money_owed"] == []
     assert not shop.view(dearer).order.cancelled
     shop.execute(EditOrder, dearer, swap=[Swap(line=1, sku=XL)])
-    shop.execute(ReleaseOrder, dearer, name="shop-2")
-    for order in (new_line, more_units, dearer):
-        shop.execute(ReleaseOrder, order, name="shop-1")
     assert_reported(shop, {new_line: {L: 1}, more_units: {L: 2}, dearer: {XL: 1}})
 
 
@@ -241,6 +238,17 @@ def test_completing_an_order_in_the_shop_sends_no_note_without_a_tracking_number
     shop.fake.ship(order)
     shop.settle()
     assert (shop.fake.reports(order), shop.fake.shipping_emails(order)) == ([("", {"CUP": 2})], 0)
+
+
+@only_woocommerce
+def test_a_parcel_without_a_tracking_number_is_announced_if_goods_remain_to_ship(connect):
+    shop = connect(settings=STAFF | {"carrier_service": "manual"})
+    order = shop.order({"CUP": 2})
+    for _ in range(2):
+        shop.ship(order, lines={1: 1})
+        shop.settle()
+    assert [note["customer_note"] for note in shop.fake.notes[int(order)]] == [True, False]
+    assert shop.fake.state(order) == "completed"
 
 
 def test_a_changed_note_holds_the_order_once_and_is_shown_as_a_comment(connect):

@@ -67,6 +67,9 @@ def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connec
     shop.execute(c.ReleaseOrder, order, name="shop-status")
     shop.fake.refund(order, {"CUP": 2})
     shop.settle()
+    assert shop.view(order).order.holds
+    shop.advance(3600)
+    shop.settle()
     assert "on hold in the shop, and EUR 19.90 is refunded" in shop.problems(order)[0]
 
 
@@ -171,9 +174,12 @@ def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect
     shop.execute(c.CancelOrder, explained, lines={1: 1})
     shows(shop, monkeypatch, pending_refunds=995)
     assert shop.problems(explained) == ["A refund of EUR 9.95 is pending in the shop"]
+    assert shop.view(unexplained).order.holds
+    shop.advance(3600)
+    shop.settle()
     assert "being refunded in the shop" in shop.problems(unexplained)[0]
     monkeypatch.undo()  # the refunds fail
-    shop.advance(30)
+    shop.advance(600)
     shop.settle()
     assert shop.problems() == ["EUR 9.95 is owed to the customer after a cancellation or refund"]
 

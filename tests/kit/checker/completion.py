@@ -18,7 +18,7 @@ ALLOWED_AFTER_CLOSE = {
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
-    *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
+    *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected", "ShopConflictResolved"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     "ParcelPrinted",  # a download that began before the cancellation

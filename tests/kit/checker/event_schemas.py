@@ -357,6 +357,7 @@ SHAPES |= {
     "ShopRefundRecorded": {"amount": MONEY, "itemized": "amount", "at": "timestamp"},
     "ParcelReported": {"parcel": "count", "shipment": "text", "tracking": "text", "at": "timestamp"},
     "ShopConflictDetected": {"description": "nonblank", "hold": "text", "at": "timestamp", "is_shipped?": "flag"},
+    "ShopConflictResolved": {"number": "count", "at": "timestamp"},
     "DelayEmailPrepared": {"units": [UNITS], "expected_on": "date?", "at": "timestamp"},
     "RecoveryRequested": {"at": "timestamp"},
     "RecoveryChecked": {
@@ -547,6 +548,34 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "MessageRestored": _DECIDED_2,
 }
 SHAPES_3: dict[str, dict[str, Any]] = {
+    "ShopOrderRead": {
+        **SHAPES_2["ShopOrderRead"],
+        "url?": "nonblank",
+        "is_paid_on_delivery?": "flag",
+        "is_brief?": "flag",
+        "number?": "nonblank",
+        "agreed_lines?": SHAPES["ShopOrderRead"]["lines"],
+        "total_difference?": "integer",
+    },
+    "ShopConflictDetected": {
+        **SHAPES_2["ShopConflictDetected"],
+        "subject?": "nonblank",
+        "edit?": {
+            "add": [
+                {
+                    "sku": "nonblank",
+                    "quantity": "count",
+                    "name": "text",
+                    "line_id": "text",
+                    **dict.fromkeys(["amount", "tax", "weight_g"], "amount"),
+                }
+            ],
+            "remove": [UNITS],
+            "due": "amount",
+            "total": "amount",
+            "revision": "amount",
+        },
+    },
     "RefundPromised": {**SHAPES_2["RefundPromised"], "excess": "amount", "may_repeat?": "count"},
     "FulfillmentCreated": {
         **SHAPES_2["FulfillmentCreated"],
@@ -598,7 +627,6 @@ SHAPES_2["StockBackordered"] = {
 }
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
-SHAPES_3["ShopOrderRead"] = {**SHAPES_2["ShopOrderRead"], "url?": "nonblank", "is_paid_on_delivery?": "flag"}
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}

@@ -556,6 +556,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ShopRefundRecorded",
             "ParcelReported",
             "ShopConflictDetected",
+            "ShopConflictResolved",
             "CommentAdded",
             "ServiceMessageReceived",
         }:

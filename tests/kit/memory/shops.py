@@ -42,6 +42,21 @@ class MemoryShops:
         for row in [row for row in self.all.values() if row.order_id in order_ids]:
             self.wake(shop, row.shop_order_id)
 
+    def decide(self, shop, ids, decision, *, earlier):
+        rows = [row for row in self.all.values() if row.problem] if ids is None else self.rows(shop, ids)
+        rows = [row for row in rows if not row.order_id and row.decision in earlier]
+        for row in rows:
+            self.all[row.shop_order_id] = replace(row, decision=decision, problem="", due_at=self._store.now())
+        return [row.shop_order_id for row in rows]
+
+    def numbered(self, numbers):
+        return [
+            (each, row.order_id)
+            for each in numbers
+            for row in self.all.values()
+            if row.number.upper() == each.upper() != ""
+        ]
+
     def due(self, _shop, limit):
         due = [row for row in self.all.values() if row.due_at and row.due_at <= self._store.now()]
         return sorted(due, key=lambda row: (not row.order_id, row.due_at))[:limit]

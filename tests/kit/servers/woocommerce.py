@@ -172,6 +172,33 @@ class FakeWooCommerce(FakeShop):
             _calculate(found)
             self._save(found)
 
+    def apply_coupon(self, order, percent):
+        """Discount the order's current lines. WooCommerce does not discount a line that staff add later."""
+        with self.lock:
+            found = self._order(order, "pending", "on-hold", "processing")
+            for line in found["line_items"]:
+                price = self._prices[self._skus[line["sku"]]] * line["quantity"]
+                discounted = _amounts(price * (100 - percent) // 100)
+                line |= {"total": discounted["total"], "total_tax": discounted["total_tax"]}
+            _calculate(found)
+            self._save(found)
+
+    def set_price(self, order, sku, price):
+        """Type another gross price per unit into a line, and recalculate the total."""
+        with self.lock:
+            found = self._order(order, "pending", "on-hold", "processing")
+            if not (line := self._find_line(found, sku)):
+                raise NotPossible("the order has no such line")
+            line |= _amounts(price * line["quantity"])
+            _calculate(found)
+            self._save(found)
+
+    def renumber(self, order, number):
+        """Give the order a number other than its ID, as a numbering plugin does."""
+        with self.lock:
+            self.orders[int(order)]["number"] = number
+            self._save(self.orders[int(order)])
+
     def change_address(self, order, street):
         with self.lock:
             found = self._order(order, *self.statuses - {"trash"})
@@ -571,7 +598,11 @@ def _batch(body, update):
 
 def _calculate(order):
     net, tax = (sum(_cents(line[key]) for line in order["line_items"]) for key in ("total", "total_tax"))
-    order |= {"discount_total": "0.00", "discount_tax": "0.00", "cart_tax": _decimal(tax)}
+    full_net, full_tax = (
+        sum(_cents(line[key]) for line in order["line_items"]) for key in ("subtotal", "subtotal_tax")
+    )
+    order |= {"discount_total": _decimal(full_net - net), "discount_tax": _decimal(full_tax - tax)}
+    order |= {"cart_tax": _decimal(tax)}
     order |= {"total_tax": _decimal(tax + _SHIPPING_TAX), "total": _decimal(net + tax + _SHIPPING + _SHIPPING_TAX)}
 
 

@@ -6,7 +6,7 @@ fake shop. It asks Orderwright only what has shipped, what will ship, and what i
 """
 
 from collections import Counter
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -16,14 +16,16 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.attention_item import ActionName, Condition, Kind
+from orderwright.domain.process.shops.changes import open_conflicts
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.bootstrap import shops
 from tests.kit.clerk import Facts
 from tests.kit.servers.fake_shop import NotPossible
 from tests.kit.servers.woocommerce import FakeWooCommerce
 
-PRICES = {"CUP": 995, "TEA": 499, "JUG": 1250, "SHIRT-M": 2000, "SHIRT-L": 2000, "EBOOK": 700}
+PRICES = {"CUP": 995, "TEA": 499, "JUG": 1250, "SHIRT-M": 2000, "SHIRT-L": 2000, "SHIRT-XL": 2300, "EBOOK": 700}
 STOCKED = [sku for sku in PRICES if sku != "EBOOK"]
+SIZES = ("SHIRT-M", "SHIRT-L", "SHIRT-XL")
 SHIPPING = 490
 ROUNDING = 8
 SAFETY_STOCK = 1
@@ -37,6 +39,7 @@ class Order:
     is_paid_later: bool = False  # cash on delivery, or only authorized
     paid: int = 0
     repaid: int = 0  # outside the shop
+    waived: int = 0
     most_wanted: Counter = field(default_factory=Counter)
     returned: Counter = field(default_factory=Counter)  # refunded after the shop knew that they had shipped
     back: Counter = field(default_factory=Counter)  # returned, restocked in the shop, and not yet received
@@ -53,15 +56,15 @@ class History(Facts):
         self.is_woocommerce = isinstance(self.fake, FakeWooCommerce)
         self.orders, self.counter_sales, self.trace = [], [], []
         self.done = Counter()
-        self.shelf = Counter({"CUP": 20, "TEA": 20, "JUG": 2, "SHIRT-M": 9, "SHIRT-L": 9})
+        self.shelf = Counter({"CUP": 20, "TEA": 20, "JUG": 2, "SHIRT-M": 9, "SHIRT-L": 9, "SHIRT-XL": 9})
         self.webhooks = dict(shops.webhook_sources(shop.runtime))["main"]
         self.clerk = shop.clerk(self, log=self.trace.append)
         self.current = None  # the order on which the clerk works
         self.fake.add_product("JUG", price=PRICES["JUG"], stock=4)  # more than the warehouse has, so parcels split
         self.fake.add_product("EBOOK", price=PRICES["EBOOK"], stock=None, virtual=True)
-        for sku in ("SHIRT-M", "SHIRT-L"):
+        for sku in SIZES:
             self.fake.add_variant(sku, price=PRICES[sku], stock=9)
-        for sku in ("JUG", "SHIRT-M", "SHIRT-L"):
+        for sku in ("JUG", *SIZES):
             shop.pipeline.receive_stock(sku, self.shelf[sku])
         shop.advance(2)
 
@@ -135,6 +138,9 @@ class History(Facts):
             "release": (4, lambda: fake.hold(key, held=False)),
             "set_quantity": (2, lambda: fake.set_quantity(key, edited, quantity) or (edited, quantity)),
             "change_variant": (3, lambda: fake.change_variant(key, *sizes)),
+            "dearer_size": (2, lambda: self.change_size(order, sizes[0], "SHIRT-XL")),
+            "addition_undone": (2, lambda: self.add_and_remove(order)),
+            "brief_hold": (2, lambda: self.hold_briefly(order)),
             "change_address": (1, lambda: fake.change_address(key, f"Torstraße {number + 2}")),
             "change_note": (1, lambda: self.change_note(order, f"Ring {number} times")),
             "change_method": (1, lambda: fake.change_shipping_method(key, rng.choice(["Express", "Priority 24h"]))),
@@ -146,6 +152,7 @@ class History(Facts):
         if self.is_woocommerce:
             actions |= {
                 "refund_without_quantity": (1, lambda: fake.refund(key, {sku: 1}, with_quantities=False) or sku),
+                "coupon_size": (3, lambda: self.change_discounted_size(order, *sizes)),
                 "delete_refund": (1, lambda: fake.delete_refund(key)),
                 "restore": (12, lambda: fake.restore(key)),
                 "fail_payment": (2, lambda: fake.fail_payment(key)),
@@ -161,6 +168,50 @@ class History(Facts):
                 "refunds_fail": (2, lambda: fake.finish_refunds(key, succeed=False)),
             }
         return [(name, action) for name, (weight, action) in actions.items() for _ in range(weight)]
+
+    def change_size(self, order, old, new):
+        self.fake.change_variant(order.id, old, new)
+        order.tags.add("change_variant")
+        if not self.shop.id(order.id):
+            order.tags.add("set_quantity before the import")
+
+    def change_discounted_size(self, order, old, new):
+        """The new line lacks the coupon's discount until staff apply the coupon again."""
+        if new in self.fake.wanted(order.id):
+            raise NotPossible
+        self.change_size(order, old, new)
+        with self.seen_by_connector(order):
+            self.fake.set_price(order.id, new, PRICES[new] + 249)
+        self.fake.set_price(order.id, new, PRICES[new])
+
+    def add_and_remove(self, order):
+        before = self.fake.wanted(order.id)
+        if "TEA" in before or order.tags & {"refund", "refund_and_restock", "refund_pending"}:
+            raise NotPossible
+        with self.seen_by_connector(order):
+            self.fake.set_quantity(order.id, "TEA", 1)
+        self.fake.set_quantity(order.id, "TEA", 0)
+        order.tags.add("set_quantity")
+
+    def hold_briefly(self, order):
+        """Unless the order was already waiting, its hold is not listed."""
+        was_waiting = not self.shop.id(order.id) or self.shop.view(order.id).process.shop.last_read.reason
+        if self.fake.state(order.id) != "open" or order.is_paid_later:
+            raise NotPossible
+        with self.seen_by_connector(order):
+            self.fake.hold(order.id)
+        causes = [item.problem for item in self.shop.items(order.id) if item.kind is Kind.HOLD]
+        assert was_waiting or not any("on hold in the shop" in cause for cause in causes), f"{order.id} is listed early"
+        self.fake.hold(order.id, held=False)
+
+    @contextmanager
+    def seen_by_connector(self, order):
+        """Let the connector read the first step of a change, if the shop has accepted that step."""
+        yield
+        self.observe()
+        self.shop.advance(3)
+        if self.shop.id(order.id):
+            self.sync()
 
     def change_note(self, order, text):
         self.fake.change_note(order.id, text)
@@ -329,6 +380,8 @@ class History(Facts):
         order = self.current
         if action.when is Condition.GOODS_ARE_BACK:
             return self._units_of_return(action) <= order.back
+        if action.when is Condition.DIFFERENCE_IS_PAID:
+            return int(order.id) % 3 == 0
         if action.when is Condition.SHIP_REGARDLESS and action.hold != "shop-status" and "ship" not in order.tags:
             return int(order.id) % 2 == 0  # the customers of these orders are trusted, and their refunds are goodwill
         return False
@@ -343,6 +396,13 @@ class History(Facts):
             order.back -= self._units_of_return(action)
         if action.when is Condition.SHIP_REGARDLESS:
             order.tags.add("regardless")
+        if action.name is ActionName.ACCEPT_SHOP_LINES:
+            due = open_conflicts(self.shop.view(order.id))[item.key].edit.due
+            if action.reason == "waived":
+                order.waived += due
+            elif not order.is_paid_later:
+                order.paid += due
+            return
         if item.kind not in {Kind.SHOP_CHANGE, Kind.HOLD, Kind.EDIT}:
             return
         order.has_unseen_note = False
@@ -408,7 +468,7 @@ class History(Facts):
             return
         assert not order.tags & {"flag_risk", "dispute"}, f"{order.id} ships although its payment is in doubt"
         price = _value(self.kept(order) & self.wanted(order)) + SHIPPING
-        is_paid = price <= self.net_payment(order) + ROUNDING
+        is_paid = price <= self.net_payment(order) + order.waived + ROUNDING
         is_unknown = self.is_woocommerce and "set_quantity before the import" in order.tags  # a documented limit
         assert is_paid or order.is_paid_later or is_unknown, f"{order.id} ships after its money was returned"
 

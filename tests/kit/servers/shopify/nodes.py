@@ -88,8 +88,12 @@ def order_node(order, parts):
         "totalReceivedSet": _money(order.received),
         "paymentGatewayNames": [order.gateway],
         "transactions": [
-            {"kind": "SALE", "status": "SUCCESS" if order.received else "PENDING", "amountSet": _money(order.received)},
-            *({"kind": "REFUND", "status": r.status, "amountSet": _money(r.amount)} for r in order.refunds if r.amount),
+            _transaction("SALE", "SUCCESS" if order.received else "PENDING", order.received, order.paid_at),
+            *(
+                _transaction("REFUND", each.status, each.amount, each.created_at)
+                for each in order.refunds
+                if each.amount
+            ),
         ],
         "risk": {
             "recommendation": {"HIGH": "CANCEL", "MEDIUM": "INVESTIGATE", "LOW": "ACCEPT"}.get(order.risk, "NONE"),
@@ -208,6 +212,10 @@ def _line_node(line, shipped):
 
 def _tax(gross):
     return round(gross * 19 / 119)
+
+
+def _transaction(kind, status, amount, at):
+    return {"kind": kind, "status": status, "processedAt": at and timestamp(at), "amountSet": _money(amount)}
 
 
 def _money(cents):

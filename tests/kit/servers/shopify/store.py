@@ -103,6 +103,7 @@ class Order:
     gateway: str = "shopify_payments"
     received: int = 0
     authorized: int = 0
+    paid_at: datetime | None = None
     forgiven: int = 0
     emails: int = 0
     cancelled_at: datetime | None = None
@@ -202,6 +203,7 @@ class Store(FakeShop):
             order.received = order.total if paid and method != "cod" else 0
             if not order.received:
                 order.gateway = "Cash on Delivery (COD)" if method == "cod" else "Bank Deposit"
+            order.paid_at = now if order.received else None
             self.touch(order, "orders/create")
             return str(order.id)
 
@@ -209,6 +211,7 @@ class Store(FakeShop):
         with self.lock:
             order = self.orders[self.checkout(units, paid=False)]
             order.authorized = order.total
+            order.paid_at = order.created_at
             return str(order.id)
 
     def sell_at_counter(self, units, *, to_ship=None):
@@ -277,6 +280,7 @@ class Store(FakeShop):
         if order.outstanding <= 0:
             raise NotPossible
         order.received, order.authorized = order.received + order.outstanding, 0
+        order.paid_at = order.paid_at or self.now
 
     def hold(self, order, *, held=True):
         with self.lock:

@@ -9,6 +9,7 @@ from orderwright.domain.returns import ReturnEvent
 
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "ShopChangeDetected", "ParcelReported", "ShopConflictDetected"),
+    "ShopConflictResolved",
     *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),

@@ -182,7 +182,14 @@ def test_a_report_is_found_exactly_when_it_took_effect(woo, connect, target, fau
     api, order = connect(), woo.checkout({"CUP": 3})
     before = read(api, order)
     units, tracking = {before.lines[0].id: 2}, '1Z/"<b>\\ü'
-    parcel = ParcelReport(number=4, units=units, tracking=tracking, carrier="A&B", tracking_url="https://t.example/1")
+    parcel = ParcelReport(
+        number=4,
+        units=units,
+        tracking=tracking,
+        carrier="A&B",
+        tracking_url="https://t.example/1",
+        goods=[(2, "<b>Cup")],
+    )
     on_request(woo, f"/orders/{order}{target}", lambda: fault)
     with pytest.raises(OutcomeUnknown):
         api.report(before, parcel, notify=True)

@@ -1,0 +1,48 @@
+"""Decide on a shop's open orders from before the start date, whose goods may have shipped without Orderwright.
+
+Such an order is listed until an operator imports or ignores it. One that is paid after the connection cannot have
+shipped before it, so the connector imports it without asking.
+"""
+
+from collections.abc import Sequence
+
+import structlog
+
+from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.domain.errors import CommandRefused
+
+log = structlog.get_logger()
+
+PENDING = "pending"
+IMPORT = "import"
+IGNORE = "ignore"
+"""The values of `ShopOrderRow.decision`. They are stored, so they must never change."""
+
+
+def decision_after_read(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> str:
+    """Return the decision on an older order. Once it was listed, staff may have shipped it, so only they decide."""
+    if row.decision or order.status != "open":
+        return row.decision
+    is_paid_since = order.paid_at is not None and order.paid_at >= cursor.connected_at
+    return IMPORT if is_paid_since else PENDING
+
+
+def decide(store: ShopStore, shop: str, ids: Sequence[str] | None, decision: str, *, actor: str) -> Sequence[str]:
+    """Import or ignore these orders at the connector's next pass, or else all listed ones. Return their IDs.
+
+    An ignored order can still be imported. Raises `CommandRefused`, and changes nothing, if an order awaits no decision.
+    """
+    earlier = (PENDING, IGNORE, decision)
+    printable = [key for key in ids or () if key.isprintable()]
+    rows = {row.shop_order_id: row for row in store.rows(shop, printable)} if shop.isprintable() else {}
+    for key in ids or ():
+        row = rows.get(key)
+        if row is None or row.order_id or row.decision not in earlier:
+            is_imported = row is not None and (row.order_id or row.decision == IMPORT)
+            cause = "is already imported" if is_imported else "is not listed as older than the start date"
+            raise CommandRefused(f"the order with the ID {key[:40]!a} in the shop {shop} {cause}")
+    decided = store.decide(shop, ids, decision, earlier=(PENDING,) if ids is None else earlier)
+    for key in decided:
+        log.info("an operator decided on an older order", shop=shop, shop_order_id=key, action=decision, who=actor)
+    return decided

@@ -1,0 +1,70 @@
+"""The dashboard's forms that decide on the orders of a connected shop."""
+
+from functools import partial
+
+from orderwright.application.shops import older_orders
+from orderwright.application.shops.accept_lines import AcceptShopLines, Difference
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.shops.changes import goods_to_ship, open_conflicts
+from orderwright.entrypoints.web.dashboard.confirmation import run_command
+from orderwright.entrypoints.web.dashboard.form_parsing import choice
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, action_routes
+
+
+def accept_form(name: str, context: RequestContext, order_id: str) -> Page:
+    """Show the goods that ship with and without the shop's edit, and ask about its price."""
+    view = context.order_view(order_id)
+    key = context.request.form.get("item") or context.query_param("item") or ""
+    conflict = open_conflicts(view).get(key)
+    if conflict is None or conflict.edit is None:
+        raise CommandRefused(f"order {order_id} has changed in the shop, so nothing was accepted; review it again")
+    goods = {"new_goods": goods_to_ship(view, conflict.edit), "old_goods": goods_to_ship(view)}
+    data = {
+        "order_id": order_id,
+        "key": key,
+        "due": view.money(conflict.edit.due),
+        "product_names": product_names(context, goods.values()),
+    }
+    return Page(f"forms/{name}.html", data | goods)
+
+
+def accept(context: RequestContext, order_id: str) -> Redirect:
+    """Give the order the shop's lines."""
+    difference = choice(context.request, "difference", Difference)
+    command = AcceptShopLines(order_id, item=context.request.form.get("item", ""), difference=difference)
+    return run_command(context, command, Redirect("The shop's items are accepted.", "order", {"order_id": order_id}))
+
+
+def older_order_form(name: str, context: RequestContext, shop: str, shop_order_id: str) -> Page:
+    """Ask whether to import or ignore an order from before the start date."""
+    is_valid = (shop + shop_order_id).isprintable()
+    rows = context.runtime.storage.store().shops.rows(shop, [shop_order_id]) if is_valid else ()
+    if not (rows and rows[0].problem and rows[0].decision == older_orders.PENDING):
+        raise CommandRefused("this order of the shop no longer needs a decision, so nothing was changed")
+    return Page("forms/older_shop_order.html", {"problem": rows[0].problem, "is_import": name == "import_shop_order"})
+
+
+def decide_on_older_order(decision: str, context: RequestContext, shop: str, shop_order_id: str) -> Redirect:
+    """Store the decision, on which the connector acts."""
+    store = context.runtime.storage.store().shops
+    older_orders.decide(store, shop, [shop_order_id], decision, actor=context.user.actor)
+    is_import = decision == older_orders.IMPORT
+    return Redirect("The order will be imported shortly." if is_import else "The order is ignored.", "attention")
+
+
+ROUTES = (
+    *action_routes("/accept-shop-lines/<key:order_id>", "accept_shop_lines", accept, accept_form),
+    *action_routes(
+        "/import-shop-order/<shop>/<shop_order_id>",
+        "import_shop_order",
+        partial(decide_on_older_order, older_orders.IMPORT),
+        older_order_form,
+    ),
+    *action_routes(
+        "/ignore-shop-order/<shop>/<shop_order_id>",
+        "ignore_shop_order",
+        partial(decide_on_older_order, older_orders.IGNORE),
+        older_order_form,
+    ),
+)

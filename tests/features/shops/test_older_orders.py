@@ -1,0 +1,94 @@
+"""Test the open orders that a connected shop has from before the start date."""
+
+from datetime import timedelta
+
+import pytest
+
+from orderwright.application.shops.older_orders import IGNORE, IMPORT, decide
+from orderwright.domain.errors import CommandRefused
+from tests.kit.shop.connected import STAFF
+
+
+def connect_later(shop):
+    shop.advance(7200)
+    return shop.sync(since=shop.fake.now - timedelta(hours=1))
+
+
+def choose(shop, orders, decision):
+    return decide(shop.connector.store, "main", orders, decision, actor="staff")
+
+
+def test_paid_older_orders_are_listed_once_until_staff_import_or_ignore_them(connect):
+    shop = connect(start=False, settings=STAFF)
+    imported, ignored, shipped = orders = [shop.fake.checkout({"CUP": 2}) for _ in range(3)]
+    unpaid = shop.fake.checkout({"TEA": 1}, paid=False)
+    assert sorted(entry.action for entry in connect_later(shop)) == ["older", "older", "older", "skip"]
+    shop.advance(90_000)
+    shop.settle()
+    for order in orders:
+        [item] = shop.items(order)
+        assert "is paid and open, but older than the start date" in item.problem
+        assert [action.command for action in item.actions] == [
+            f"orderwright shops import main {order}",
+            f"orderwright shops ignore main {order}",
+        ]
+    with pytest.raises(CommandRefused, match="is not listed as older"):
+        choose(shop, [imported, unpaid], IMPORT)
+
+    choose(shop, [imported], IMPORT)
+    shop.fake.ship(shipped)
+    shop.settle()
+    assert choose(shop, None, IGNORE) == [ignored]
+    shop.fake.change_address(ignored, "Torstraße 2")
+    shop.sync(since=shop.start)
+    assert (shop.unshipped(imported), shop.id(ignored), shop.id(shipped), shop.problems()) == ({"CUP": 2}, "", "", [])
+    with pytest.raises(CommandRefused, match="is already imported"):
+        choose(shop, [imported], IGNORE)
+
+    choose(shop, [ignored], IMPORT)
+    shop.settle()
+    assert shop.unshipped(ignored) == {"CUP": 2}
+
+
+def test_an_older_order_is_imported_when_it_is_paid_but_not_when_its_hold_ends(connect_in_memory):
+    shop = connect_in_memory(start=False, settings=STAFF)
+    transfer, held = shop.fake.checkout({"CUP": 1}, paid=False), shop.fake.checkout({"CUP": 1})
+    shop.fake.hold(held)
+    connect_later(shop)
+    assert shop.problems() == []
+    shop.advance(60)
+    shop.fake.pay(transfer)
+    shop.fake.hold(held, held=False)
+    shop.advance(3600)
+    shop.settle()
+    assert (shop.unshipped(transfer), shop.problems(transfer), shop.id(held)) == ({"CUP": 1}, [], "")
+    assert len(shop.problems(held)) == 1
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_listed_order_that_is_paid_later_still_needs_a_decision(connect_in_memory):
+    shop = connect_in_memory(start=False, settings=STAFF, include_unpaid=True)
+    order = shop.fake.checkout({"CUP": 1}, paid=False)
+    connect_later(shop)
+    shop.advance(60)
+    shop.fake.pay(order)  # perhaps on delivery, after staff have shipped it by hand
+    shop.settle()
+    assert (shop.id(order), len(shop.problems(order))) == ("", 1)
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_decision_survives_a_read_that_began_before_it(connect):
+    shop = connect(start=False)
+    order = shop.fake.checkout({"CUP": 1})
+    connect_later(shop)
+    shop.fake.change_address(order, "Torstraße 2")
+
+    def decide_during_read(request):
+        if f"include={order}" in request.target:
+            shop.fake.fault = lambda _request: ""
+            choose(shop, [order], IGNORE)
+        return ""
+
+    shop.fake.fault = decide_during_read
+    shop.sync()
+    assert (shop.id(order), shop.problems()) == ("", [])
