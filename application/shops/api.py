@@ -149,13 +149,16 @@ class ParcelReport:
 class Product:
     """A physical product or variant on sale. `sku` is empty if it has none of its own.
 
-    `quantity` is None if the shop does not count its stock separately. `raw` is for the adapter.
+    `quantity` is None if the shop does not count its stock separately. `is_elsewhere` means that only other locations
+    stock it. `lacks_weight` is reliable only if the caller asked for weights. `raw` is for the adapter.
     """
 
     sku: str
     name: str
     quantity: int | None
     uses_parent_stock: bool = False
+    is_elsewhere: bool = False
+    lacks_weight: bool = False
     raw: object = field(default=None, repr=False)
 
 
@@ -195,8 +198,8 @@ class ShopApi(Protocol):
     def complete(self, order: OrderSnapshot) -> None:
         """Mark an order as completed, unless it has changed since it was read."""
 
-    def products(self) -> Iterator[Product]:
-        """Yield the catalog."""
+    def products(self, *, with_weights: bool = False) -> Iterator[Product]:
+        """Yield the catalog. `with_weights` can take more requests."""
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
         """Write up to 100 quantities. Leave a product alone if its quantity has changed since it was read."""

@@ -18,7 +18,7 @@ def check_shop(
     findings = list(api.check())
     yield from findings
     try:
-        products = list(api.products())
+        products = list(api.products(with_weights=True))
     except (Transient, Poison, Misconfigured) as error:
         if all(finding.state != "fail" for finding in findings):
             yield Finding.fail("SKUs", str(error), fix="let the credentials read products")
@@ -54,11 +54,18 @@ def check_shop(
     ]
     for found, why, fix in problems:
         if found:
-            names = ", ".join(product.sku or product.name for product in found[:MAX_LISTED])
-            more = f" and {len(found) - MAX_LISTED} more" if len(found) > MAX_LISTED else ""
-            yield Finding.warn("SKUs", f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
+            yield Finding.warn("SKUs", _describe(found, why), fix=fix)
     if not any(found for found, *_ in problems):
         yield Finding.ok("SKUs", f"the warehouses know all {len(products)} physical product(s)")
+    if without_weight := [product for product in products if product.lacks_weight]:
+        why = "have no weight in the shop, so a carrier that needs one holds their orders"
+        yield Finding.warn("weights", _describe(without_weight, why), fix="enter each weight in the shop")
+
+
+def _describe(products: Sequence[Product], why: str) -> str:
+    names = ", ".join(product.sku or product.name for product in products[:MAX_LISTED])
+    more = f" and {len(products) - MAX_LISTED} more" if len(products) > MAX_LISTED else ""
+    return f"{len(products)} product(s) {why}: {names}{more}"
 
 
 def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Finding]:

@@ -153,8 +153,8 @@ class ShopifyApi:
     def complete(self, order: OrderSnapshot) -> None:
         """Do nothing, because Shopify completes an order with its last fulfillment."""
 
-    def products(self) -> Iterator[Product]:
-        return stock.products(self._client, self._location.id)
+    def products(self, *, with_weights: bool = False) -> Iterator[Product]:
+        return stock.products(self._client, self._location.id, with_weights=with_weights)
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
         return stock.set_stock(self._client, self._location.id, quantities)

@@ -20,6 +20,10 @@ _VARIANTS = f"""query($search: String, $after: String, $location: ID!) {{
         {PAGE_INFO}
     }}
 }}"""
+# A weight adds to the cost of each variant, so fewer fit into one request.
+_WEIGHED_VARIANTS = _VARIANTS.replace("first: 150", "first: 100").replace(
+    "requiresShipping", "requiresShipping measurement { weight { value } }"
+)
 _SET = """mutation($quantities: [InventoryQuantityInput!]!, $key: String!) {
     inventorySetQuantities(input: {name: "on_hand", reason: "correction", quantities: $quantities})
     @idempotent(key: $key) { userErrors { code field message } }
@@ -34,11 +38,20 @@ class _Level(Model, frozen=True):
     quantities: tuple[_Quantity]
 
 
+class _Weight(Model, frozen=True):
+    value: float
+
+
+class _Measurement(Model, frozen=True):
+    weight: _Weight | None = None
+
+
 class _Item(Model, frozen=True):
     id: str
     tracked: bool
     requires_shipping: bool
     inventory_level: _Level | None
+    measurement: _Measurement = _Measurement()
 
 
 class _Parent(Model, frozen=True):
@@ -70,20 +83,27 @@ class _Result(Model, frozen=True):
     user_errors: list[_UserError]
 
 
-def products(client: Client, location: str) -> Iterator[Product]:
+def products(client: Client, location: str, *, with_weights: bool) -> Iterator[Product]:
     """Yield the physical variants on sale, except Shopify's own bundles, whose orders list the components."""
 
     def resume(page: list[_Variant]) -> str:
         return f"id:>{numeric_id(page[-1].id)}"
 
-    for page in client.pages(_VARIANTS, _Variant, "", resume, location=location):
+    query = _WEIGHED_VARIANTS if with_weights else _VARIANTS
+    for page in client.pages(query, _Variant, "", resume, location=location):
         for variant in page:
             item, is_on_sale = variant.inventory_item, variant.product.status in {"ACTIVE", "UNLISTED"}
             if is_on_sale and item.requires_shipping and not variant.requires_components:
                 level = item.inventory_level if item.tracked else None
                 quantity = level.quantities[0].quantity if level else None
+                weight = item.measurement.weight
                 yield Product(
-                    sku=(variant.sku or "").strip(), name=variant.display_name, quantity=quantity, raw=item.id
+                    sku=(variant.sku or "").strip(),
+                    name=variant.display_name.removesuffix(" - Default Title"),
+                    quantity=quantity,
+                    is_elsewhere=item.inventory_level is None,
+                    lacks_weight=not (weight and weight.value),
+                    raw=item.id,
                 )
 
 

@@ -93,8 +93,8 @@ class WooCommerceApi:
         elif after.get("status") == current["status"]:
             raise Poison("the shop did not complete the order; a plugin may be preventing it")
 
-    def products(self) -> Iterator[Product]:
-        return self._catalog.products()
+    def products(self, *, with_weights: bool = False) -> Iterator[Product]:
+        return self._catalog.products(with_weights=with_weights)
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         return self._catalog.set_stock(quantities)

@@ -1,15 +1,17 @@
-"""What orders refer to: products and variations with their stock, and the names of states."""
+"""What orders refer to: products and variations with their stock and weight, and the names of states."""
 
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
+from math import ceil
 from typing import Literal, NamedTuple
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import Product, StockResult
+from orderwright.application.submission.schema import MAX_WEIGHT
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.infrastructure.shops.woocommerce.client import (
@@ -24,7 +26,8 @@ from orderwright.infrastructure.shops.woocommerce.client import (
 Kind = Literal["physical", "virtual", "unidentified"]
 """`unidentified` is a variation that was deleted or has no SKU. WooCommerce then reports the parent's SKU."""
 
-_FIELDS = "id,parent_id,type,name,sku,virtual,manage_stock,stock_quantity"
+_FIELDS = "id,parent_id,type,name,sku,virtual,manage_stock,stock_quantity,weight"
+_GRAMS = {"kg": 1000, "g": 1, "lbs": 453.59237, "oz": 28.349523125}
 _CACHE_S, _CACHE_SIZE = 60, 10_000
 # A sale between the check and the write is overwritten, so a batch is short.
 _STOCK_BATCH = 20
@@ -52,6 +55,8 @@ class Catalog:
         self._client = client
         self._kinds: dict[ProductKey, Kind] = {}
         self._options: dict[int, set[tuple[str, str]]] = {}
+        self._weights: dict[int, float] = {}  # in the shop's unit, by the ID of the product or variation
+        self._unit_g: float | None = None
         self._regions: dict[str, dict[str, str]] = {}
         self._expires = 0.0
         self._lists_all_variations = True
@@ -61,6 +66,8 @@ class Catalog:
         if time.monotonic() > self._expires or len(self._kinds) > _CACHE_SIZE:
             self._kinds = {}
             self._options = {}
+            self._weights = {}
+            self._unit_g = None
             self._expires = time.monotonic() + _CACHE_S
         kinds = {key: self._kinds[key] for key in keys if key in self._kinds}
         for batch in batches(sorted(keys - kinds.keys()), PAGE_SIZE):
@@ -72,13 +79,21 @@ class Catalog:
             for item in self._variations({*variations.values()}, f"{_FIELDS},attributes", include=_join(variations)):
                 found[item["id"]] = item
                 self._options[item["id"]] = _options(item)
+            self._weights |= {number: _weight(item) for number, item in found.items()}
             kinds |= {key: _kind(key, found) for key in batch}
+        if self._unit_g is None and any(self._weights.values()):
+            self._unit_g = self._read_unit_g()
         self._kinds |= {key: kind for key, kind in kinds.items() if kind != "unidentified"}
         return kinds
 
     def variant_options(self, key: ProductKey) -> set[tuple[str, str]]:
         """Return the labels and values that a variation fixes, such as its size. Call `kinds` first."""
         return self._options.get(key.variation, set())
+
+    def weight_g(self, key: ProductKey, quantity: int) -> int:
+        """Return the weight of these units, or 0 if it is unknown or too large for an order. Call `kinds` first."""
+        grams = self._weights.get(key.variation or key.product, 0) * (self._unit_g or 0) * quantity
+        return ceil(round(grams, 3)) if grams <= MAX_WEIGHT else 0
 
     def region_name(self, country: str, code: str) -> str:
         """Return the shop's name for a state, such as Tokyo for JP13. Keep a code that carriers expect or it lacks."""
@@ -92,16 +107,17 @@ class Catalog:
             self._regions[country] = names
         return self._regions[country].get(code) or code
 
-    def products(self) -> Iterator[Product]:
+    def products(self, *, with_weights: bool) -> Iterator[Product]:
+        has_unit = with_weights and bool(self._read_unit_g())
         for page in self._client.pages("/products", status="publish", _fields=_FIELDS):
             parents = {item["id"]: item for item in page.items if _is_variable(item)}
             for item in page.items:
                 if not (item["id"] in parents or item.get("virtual") or item.get("type") in ("grouped", "external")):
-                    yield _product(item, None)
+                    yield _product(item, None, has_unit=has_unit)
             for item in self._variations(parents, _FIELDS, status="publish"):
                 parent_id = item.get("parent_id")
                 if not item.get("virtual") and isinstance(parent_id, int) and parent_id in parents:
-                    yield _product(item, parents[parent_id])
+                    yield _product(item, parents[parent_id], has_unit=has_unit)
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         results: list[StockResult] = ["changed"] * len(quantities)
@@ -129,6 +145,14 @@ class Catalog:
                     for index, _ in batch:
                         results[index] = error
         return results
+
+    def _read_unit_g(self) -> float:
+        """Return the grams in the shop's unit of weight, or 0 if the shop does not name a unit that we know."""
+        try:
+            reply, _ = self._client.request("/settings/products/woocommerce_weight_unit", {"_fields": "id,value"})
+            return _GRAMS.get(JsonObject(reply).text("value"), 0)
+        except (Poison, NoRoute, CommandRefused):
+            return 0
 
     def _find(self, path: str, ids: Iterable[int], status: str = "any") -> dict[int, Resource]:
         return {item["id"]: item for item in self._client.all(path, include=_join(ids), status=status, _fields=_FIELDS)}
@@ -167,12 +191,13 @@ def _options(variation: Resource) -> set[tuple[str, str]]:
         return set()
 
 
-def _product(item: Resource, parent: Resource | None) -> Product:
+def _product(item: Resource, parent: Resource | None, *, has_unit: bool) -> Product:
     return Product(
         sku="" if parent and _sku(parent) == _sku(item) else _sku(item),
         name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
         quantity=_quantity(item),
         uses_parent_stock=item.get("manage_stock") == "parent",
+        lacks_weight=not (has_unit and _weight(item)),
         raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
     )
 
@@ -189,6 +214,15 @@ def _quantity(item: Resource) -> int | None:
     """A variation that uses its parent's stock has the text "parent" in `manage_stock`."""
     quantity = item.get("stock_quantity") or 0
     return quantity if item.get("manage_stock") is True and isinstance(quantity, int) else None
+
+
+def _weight(item: Resource) -> float:
+    """A variation without a weight of its own has that of its parent in the reply."""
+    try:
+        weight = float(str(item.get("weight")))
+    except ValueError:
+        return 0
+    return weight if 0 < weight <= MAX_WEIGHT else 0
 
 
 def _sku(item: Resource) -> str:

@@ -116,6 +116,8 @@ class _ConnectedOrder(WooCommerceOrder):
         for index, (line, item) in enumerate(zip(amounts.lines, self._order.children("line_items"), strict=True)):
             kind = self._kinds.get(product_key(item))
             line.digital = kind == "virtual"
+            if self._catalog and not line.digital:
+                line.weight_g = self._catalog.weight_g(product_key(item), line.quantity)
             if kind == "unidentified" or not (line.sku or line.digital):
                 raise CommandRefused(
                     "is missing, or is the SKU of the parent product; give the product or variation its own SKU in the "

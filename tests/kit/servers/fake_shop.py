@@ -103,6 +103,18 @@ class FakeShop(ABC):
     def set_quantity(self, order: str, sku: str, quantity: int) -> None:
         """Edit, add or remove a line and recalculate the total. No money moves."""
 
+    @abstractmethod
+    def set_weight(self, sku: str, grams: int) -> None:
+        """Enter a product's weight in the shop's unit, or remove it with 0."""
+
+    @abstractmethod
+    def type_stock(self, sku: str, quantity: int | None) -> None:
+        """Type a product's stock figure, which turns its counting on. None turns it off."""
+
+    @abstractmethod
+    def stock_figure(self, sku: str) -> int | None:
+        """Return the figure that staff see in the field for `type_stock`."""
+
     def add_variant(self, sku: str, *, price: int = 1000, stock: int | None = 0) -> None:
         """Add a size of a shirt. The SKU ends with the size, as in `SHIRT-M`."""
         self.add_product(sku, price=price, stock=stock)

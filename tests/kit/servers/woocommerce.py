@@ -22,6 +22,7 @@ COMPLETED_EMAIL = "email_customer_completed_order/enabled"
 NOTE_EMAIL = "email_customer_note/enabled"
 HPOS = "advanced/woocommerce_custom_orders_table_enabled"
 MANAGE_STOCK = "products/woocommerce_manage_stock"
+WEIGHT_UNIT = "products/woocommerce_weight_unit"
 
 _OFFSET = timedelta(hours=1)  # of the shop's time zone
 _ENDED = {"cancelled", "refunded", "trash"}
@@ -42,7 +43,7 @@ class FakeWooCommerce(FakeShop):
     def __init__(self, *, live: bool = False) -> None:
         super().__init__(live=live)
         self.key, self.secret, self.can_write = "ck_fake", "cs_fake", True
-        self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes"}
+        self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes", WEIGHT_UNIT: "kg"}
         self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
         self.hooks = [
             {"id": number, "topic": f"order.{topic}", "status": "active"}
@@ -78,6 +79,7 @@ class FakeWooCommerce(FakeShop):
                 "attributes": [],
                 "manage_stock": stock is not None,
                 "stock_quantity": stock,
+                "weight": "" if parent or virtual else "0.2",
             }
             if parent:
                 self.products[parent]["type"] = "variable"
@@ -91,6 +93,16 @@ class FakeWooCommerce(FakeShop):
             size = sku.rpartition("-")[2]
             self.products[variation] |= {"name": size, "attributes": [{"name": "Size", "slug": "size", "option": size}]}
             return variation
+
+    def set_weight(self, sku, grams):
+        self.products[self._skus[sku]]["weight"] = f"{grams / 1000:g}" if grams else ""
+
+    def type_stock(self, sku, quantity):
+        with self.lock:
+            self.products[self._skus[sku]] |= {"manage_stock": quantity is not None, "stock_quantity": quantity}
+
+    def stock_figure(self, sku):
+        return self.products[self._skus[sku]]["stock_quantity"]
 
     def checkout(self, units, *, paid=True, street="Torstraße 1", method=""):
         with self.lock:
@@ -453,7 +465,8 @@ class FakeWooCommerce(FakeShop):
             return product
         inherited = {"manage_stock": "parent", "stock_quantity": parent["stock_quantity"]}
         uses_parent = parent["manage_stock"] and not product["manage_stock"]
-        return product | {"sku": product["sku"] or parent["sku"]} | (inherited if uses_parent else {})
+        defaults = {name: product[name] or parent[name] for name in ("sku", "weight")}
+        return product | defaults | (inherited if uses_parent else {})
 
     def _view_order(self, order):
         """A line has the SKU that its product has now. A deleted product's ID becomes 0."""

@@ -187,6 +187,7 @@ def variant_node(variant):
             "tracked": variant.on_hand is not None,
             "requiresShipping": not variant.virtual,
             "inventoryLevel": level,
+            "measurement": {"weight": {"value": variant.grams / 1000}},
         },
     }
 
@@ -202,7 +203,7 @@ def _line_node(line, shipped):
         "requiresShipping": not line.variant.virtual,
         "isGiftCard": line.variant.is_gift_card,
         "variant": {"sku": line.variant.sku or None},
-        "weight": {"unit": "KILOGRAMS", "value": 0.2},
+        "weight": {"unit": "KILOGRAMS", "value": line.variant.grams / 1000},
         "customAttributes": [],
         "originalUnitPriceSet": _money(line.variant.price),
         "discountAllocations": [],

@@ -27,6 +27,7 @@ class Variant:
     status: str = "ACTIVE"
     location: int = WAREHOUSE
     is_gift_card: bool = False
+    grams: int = 200
 
 
 @dataclass(eq=False)
@@ -189,6 +190,16 @@ class Store(FakeShop):
     def add_product(self, sku, *, price=1000, stock=0, virtual=False):
         with self.lock:
             self.variants[sku] = Variant(next(self._ids), sku, price, stock, virtual)
+
+    def set_weight(self, sku, grams):
+        self.variants[sku].grams = grams
+
+    def type_stock(self, sku, quantity):
+        with self.lock:
+            self.variants[sku].on_hand = quantity
+
+    def stock_figure(self, sku):
+        return self.variants[sku].on_hand
 
     def checkout(self, units, *, paid=True, street="Torstraße 1", method=""):
         with self.lock:

@@ -1,0 +1,61 @@
+"""The weights of a connected shop's products reach its orders."""
+
+import pytest
+
+from orderwright.entrypoints.bootstrap import shops
+from tests.kit.servers.woocommerce import WEIGHT_UNIT
+from tests.kit.shop.connected import STAFF
+
+woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+
+
+def weights(shop, order):
+    return {line.sku: line.weight_g for line in shop.view(order).placed.lines}
+
+
+def test_each_line_has_the_name_and_the_weight_of_its_units(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    shop.fake.set_weight("CUP", 350)
+    shop.fake.add_variant("SHIRT-M", stock=5)  # WooCommerce has its weight only in the parent product
+    order = shop.order({"CUP": 2, "SHIRT-M": 3})
+    assert weights(shop, order) == {"CUP": 700, "SHIRT-M": 600}
+    assert all(line.name for line in shop.view(order).placed.lines)
+
+
+@woocommerce
+@pytest.mark.parametrize(
+    ("unit", "weight", "grams"),
+    [
+        *[("kg", "0.07", 140), ("g", "12.2", 25), ("lbs", "1.5", 1361), ("oz", "4", 227)],
+        *[("stone", "1", 0), (None, "1", 0)],
+        *[("kg", weight, 0) for weight in ("", "heavy", "-1", "nan", "inf", "900000", None)],
+    ],
+)
+def test_a_weight_is_in_the_shops_unit_and_an_unusable_one_is_unknown(connect_in_memory, unit, weight, grams):
+    shop = connect_in_memory(settings=STAFF)
+    shop.fake.options[WEIGHT_UNIT] = unit
+    if unit is None:
+        del shop.fake.options[WEIGHT_UNIT]
+    shop.fake.products[shop.fake.add_product("JUG", stock=5)]["weight"] = weight
+    assert weights(shop, shop.order({"JUG": 2})) == {"JUG": grams}
+
+
+def test_an_order_that_was_imported_without_weights_is_no_conflict_later(connect):
+    shop = connect(settings=STAFF)
+    shop.fake.set_weight("CUP", 0)
+    order = shop.order({"CUP": 2})
+    shop.fake.set_weight("CUP", 350)
+    shop.open(shop.values, shop.options)  # a new process has not cached the product
+    shop.sync(since=shop.start)
+    assert weights(shop, order) == {"CUP": 0}
+    assert shop.problems() == []
+
+
+def test_the_check_lists_the_products_without_a_weight(connect):
+    shop = connect(settings=STAFF)
+    shop.fake.add_product("EBOOK", stock=None, virtual=True)
+    shop.fake.set_weight("TEA", 0)
+    shop.runtime.gateway.simulated_services = list
+    [finding] = [finding for finding in shops.check(shop.runtime, "main") if finding.check == "weights"]
+    assert finding.why.startswith("1 product(s) have no weight")
+    assert finding.why.endswith(": TEA")
