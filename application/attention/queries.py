@@ -229,6 +229,11 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         problem = item.problem
         advice = item.action
         actions = item.actions
+    elif kind is Kind.STOCK_CHECK and row.step:  # for this kind, the query returns a shop's name in that column
+        warehouse, sku = warehouse_and_sku(row.subject)
+        problem = stored_text(row.problem, [decode_id(sku)])
+        advice = "Count the product. Until then, the shop offers the lower of the two quantities."
+        actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
     elif kind is Kind.STOCK_CHECK and not row.order_id:  # a count that a transfer requested
         warehouse, sku = warehouse_and_sku(row.subject)
         delivery = row.problem  # for this kind, the query returns the delivery ID in that column

@@ -1,9 +1,11 @@
 """The interface of the store for the progress of connected shops. It holds no personal data."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
+
+from msgspec import Struct
 
 from orderwright.application.ports.event_feed import Guard
 
@@ -42,6 +44,45 @@ class ShopOrderRow:
     problem: str = ""
     decision: str = ""
     number: str = ""
+
+
+class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What the connector knows about a product's stock figure in the shop. The SKUs are encoded.
+
+    - `is_counted`: the shop has a figure. `is_new`: the figure appeared after the connector began to follow the stock.
+    - `expected`: the figure that orders and our writes explain. It is known from the shop's time `since` on.
+    - `moves`: what each order has added to `expected` since the two last agreed.
+    - `possible`: the differences that orders from before `since` may have caused.
+    - `seen`: a figure that has awaited its confirmation since `seen_at`.
+    - `writing`: the change of a write without a reply, which the shop may execute until `writing_until`.
+    - `unbooked`: a change that staff typed and that is still to be booked at `warehouse`, under the key `booking`.
+    - `history`: the `ShopStore.history` when the two last agreed.
+    - `problem`: why staff must count `count_sku` at `warehouse`, or at any warehouse if that is empty.
+    """
+
+    sku: str
+    name: str = ""
+    is_counted: bool = False
+    is_new: bool = False
+    expected: int | None = None
+    since: datetime | None = None
+    moves: tuple[int, ...] = ()
+    possible: tuple[int, ...] = ()
+    seen: int | None = None
+    seen_at: datetime | None = None
+    writing: int = 0
+    writing_until: datetime | None = None
+    unbooked: int = 0
+    booking: str = ""
+    history: str = ""
+    problem: str = ""
+    problem_since: datetime | None = None
+    count_sku: str = ""
+    warehouse: str = ""
+
+
+Deductions = Mapping[str, Mapping[str, int]]
+"""The units that each order has taken from the shop's stock figures, by the shop's order ID and the encoded SKU."""
 
 
 class ShopHealth(NamedTuple):
@@ -115,6 +156,21 @@ class ShopStore(Protocol):
 
     def unshipped_orders(self) -> Sequence[str]:
         """Return the encoded IDs of all orders with unshipped goods, from any source, and perhaps of some others."""
+
+    def stock_rows(self, shop: str, skus: Collection[str] | None = None) -> dict[str, ShopStockRow]:
+        """Return the existing rows of these SKUs, or of all."""
+
+    def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
+        """Return the stored deductions of these orders."""
+
+    def save_stock(self, shop: str, rows: Collection[ShopStockRow], deductions: Deductions, guard: Guard) -> None:
+        """Store both in one transaction."""
+
+    def forget_stock(self, shop: str) -> None:
+        """Delete a shop's stock rows and deductions."""
+
+    def history(self) -> str:
+        """Return a text that changes when the database is restored or fails over."""
 
     def health(self) -> Sequence[ShopHealth]:
         """Return the progress of every shop that has been connected."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal, NamedTuple, Protocol
 
 from orderwright.application.doctor.findings import Finding
@@ -92,6 +92,7 @@ class OrderSnapshot:
     - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
       `ShopApi.stock_includes_orders` is true, shipped units do not count.
     - `url`: the order's page in the shop's administration.
+    - `deducted`: the units by SKU by which this order has lowered `Product.quantity` so far, less its restocks.
     - `raw`: whatever the adapter needs in order to write to this order.
     """
 
@@ -124,6 +125,7 @@ class OrderSnapshot:
     restocked: Mapping[str, int] = field(default_factory=dict)
     reserved: Mapping[str, int] = field(default_factory=dict)
     url: str = ""
+    deducted: Mapping[str, int] = field(default_factory=dict)
     raw: object = field(default=None, repr=False)
 
 
@@ -176,6 +178,10 @@ class ShopApi(Protocol):
     @property
     def stock_includes_orders(self) -> bool:
         """Whether `Product.quantity` includes the units of unshipped orders, which the shop then subtracts itself."""
+
+    @property
+    def listing_lag(self) -> timedelta:
+        """How much later than the stock figures `changes` may show the order that changed them."""
 
     def changes(self, since: datetime) -> Iterator[ChangePage]:
         """Yield at least one page, and every order that was modified at `since` or later.

@@ -4,16 +4,15 @@ from collections.abc import Iterator, Sequence
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.order_conversion import ImportOptions, mapped_service, read_service
+from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import Product, ShopApi
-from orderwright.application.shops.stock import SaleableStock
+from orderwright.application.shops.saleable_stock import SaleableStock
 from orderwright.domain.errors import Misconfigured, Poison, Transient
 
 MAX_LISTED = 10
 
 
-def check_shop(
-    api: ShopApi, stock: SaleableStock, options: ImportOptions, *, publishes_stock: bool
-) -> Iterator[Finding]:
+def check_shop(api: ShopApi, stock: SaleableStock, options: ImportOptions, settings: ShopSettings) -> Iterator[Finding]:
     """Yield the findings about the connection, then one for each kind of product whose orders or stock would fail."""
     findings = list(api.check())
     yield from findings
@@ -25,6 +24,7 @@ def check_shop(
         return
     yield from _check_shipping_methods(api, options)
     catalog = stock.classify(products)
+    expects_counts = settings.publish_stock and not settings.follow_stock
     problems: list[tuple[Sequence[Product], str, str]] = [  # the products, what is wrong, and the fix
         (
             catalog.without_sku,
@@ -32,9 +32,9 @@ def check_shop(
             "give each a SKU in the shop",
         ),
         (
-            catalog.unknown,
+            [] if settings.follow_stock else catalog.unknown,  # the next pass takes their stock from the shop
             "were never in stock at any warehouse, so their orders would wait",
-            "receive their stock, define them as bundles, or correct the SKUs",
+            "set follow_stock = true, receive their stock, define them as bundles, or correct the SKUs",
         ),
         (
             catalog.shared_sku,
@@ -47,7 +47,7 @@ def check_shop(
             "turn on Manage stock in each of these variations",
         ),
         (
-            [product for product in catalog.not_counted if publishes_stock and not product.uses_parent_stock],
+            [product for product in catalog.not_counted if expects_counts and not product.uses_parent_stock],
             "have no stock count of their own in the shop, so none is published",
             "turn on stock tracking for each in the shop",
         ),
@@ -56,7 +56,8 @@ def check_shop(
         if found:
             yield Finding.warn("SKUs", _describe(found, why), fix=fix)
     if not any(found for found, *_ in problems):
-        yield Finding.ok("SKUs", f"the warehouses know all {len(products)} physical product(s)")
+        known = "the connector follows the stock of" if settings.follow_stock else "the warehouses know"
+        yield Finding.ok("SKUs", f"{known} all {len(products)} physical product(s)")
     if without_weight := [product for product in products if product.lacks_weight]:
         why = "have no weight in the shop, so a carrier that needs one holds their orders"
         yield Finding.warn("weights", _describe(without_weight, why), fix="enter each weight in the shop")

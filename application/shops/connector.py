@@ -1,11 +1,11 @@
-"""One pass of the connection to a shop: list its changes, process the orders that are due, and publish stock.
+"""One pass of the connection to a shop: list its changes, process the orders that are due, and update stock.
 
 The listing only queues IDs, so the cursor can advance before the orders are read. The cursor, the queue and the events
 are in one database, so a restore takes them back together. The caller holds the shop's lease.
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import chain
@@ -20,7 +20,8 @@ from orderwright.application.shops.api import ChangePage
 from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.order_queue import OrderQueue
 from orderwright.application.shops.pass_report import Entry
-from orderwright.application.shops.stock import StockPublisher
+from orderwright.application.shops.stock import Products, StockPublisher
+from orderwright.application.shops.stock_follower import StockFollower
 from orderwright.domain.errors import BreakerOpen, CommandRefused, OrderwrightError, StoreUnavailable
 from orderwright.domain.streams import require_order_id
 
@@ -73,28 +74,35 @@ class ShopConnector:
         """Make one pass, which starts no batch of orders after `limit_s`. `since` sets the start date.
 
         Without `poll`, the pass neither lists changes nor publishes stock. Without `stock`, it only omits the stock.
+        It does both regardless if a new order waits for a look at the shop's stock.
         """
         cursor = self._cursor(since)
+        settings = self.stock.settings
+        follower = self.stock.follower
+        if follower:
+            follower.lease = lease
         # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
-        products = self.stock.read() if stock and poll and self.stock.settings.publish_stock else None
+        products = self.stock.read() if stock and poll and (settings.publish_stock or follower) else None
+        errors = list[str]()
         try:
             if poll:
                 self._queue_shop_changes(cursor, since, lease)
             self._queue_own_changes(lease)
-            deadline = time.monotonic() + limit_s
-            while time.monotonic() < deadline:
-                rows = self.store.due(self.name, BATCH)
-                if not rows:
-                    break
-                yield from self.queue.process(rows, cursor, lease)
+            yield from self._process(cursor, lease, limit_s)
+            has_waiting_orders = self.queue.gate and self.queue.gate.waiting
+            if follower and (products is not None or has_waiting_orders):
+                products = yield from self._follow_stock(follower, products, errors, lease, limit_s)
+                yield from self._import_waiting_orders(cursor, lease, limit_s)
         except OrderwrightError as error:
             if not isinstance(error, BreakerOpen | StoreUnavailable):
                 self.store.save_error(self.name, str(error))
             raise
         if poll:
-            self.store.save_error(self.name, "", publishes_stock=self.stock.settings.publish_stock)
+            self.store.save_error(self.name, "", publishes_stock=settings.publish_stock or settings.follow_stock)
+        if stock and poll and not follower:  # the rows would be out of date if the setting were turned on again
+            self.store.forget_stock(self.name)
         if products is not None:
-            yield from self.stock.publish(products, lease)
+            yield from self.stock.publish(products, errors, lease)
 
     def preview(self, since: datetime | None) -> Iterator[Entry]:
         """Yield what a pass would do, and the stock that it would publish if that were on. Write nothing."""
@@ -113,12 +121,50 @@ class ShopConnector:
                 if outcome.row.uncounted or outcome.row.included:
                     rows_with_units[self.name, outcome.row.shop_order_id] = outcome.row
                 yield from outcome.entries(with_writes=True)
-        yield from self.stock.preview(products, ((shop, row) for (shop, _), row in rows_with_units.items()))
+        yield from self.stock.preview(products, [(shop, row) for (shop, _), row in rows_with_units.items()])
 
     def has_work(self) -> bool:
         """Return whether a webhook, a retry or an event may have made an order due."""
         feed = self.open_feed()
         return feed.checkpoint(subscription_name(self.name)) != feed.head() or bool(self.store.due(self.name, 1))
+
+    def _process(self, cursor: ShopCursor, lease: Lease, limit_s: float) -> Iterator[Entry]:
+        deadline = time.monotonic() + limit_s
+        while time.monotonic() < deadline:
+            rows = self.store.due(self.name, BATCH)
+            if not rows:
+                break
+            yield from self.queue.process(rows, cursor, lease)
+
+    def _follow_stock(
+        self, follower: StockFollower, products: Products | None, errors: list[str], lease: Lease, limit_s: float
+    ) -> Generator[Entry, None, Products | None]:
+        """Compare the products, and once more if a figure needs its confirmation. Return the last read of them."""
+        must_read = products is None
+        for _ in range(2):
+            if must_read:
+                products = self.stock.read()
+                cursor = self._cursor(None)
+                self._queue_shop_changes(cursor, None, lease)
+                yield from self._process(cursor, lease, limit_s)
+            if products is None or isinstance(products, Exception):
+                break
+            compared = follower.compare(products, self._cursor(None).position)
+            errors[:] = compared.errors
+            yield from compared.entries
+            must_read = compared.needs_confirmation
+            if not must_read:
+                break
+        return products
+
+    def _import_waiting_orders(self, cursor: ShopCursor, lease: Lease, limit_s: float) -> Iterator[Entry]:
+        """Release the delayed orders, unless a backlog of unread ones has kept the follower from deciding."""
+        gate = self.queue.gate
+        has_backlog = self.store.has_unread(self.name) and self.store.due(self.name, 1)
+        if gate and gate.waiting and not has_backlog:
+            for shop_order_id in sorted(gate.release(), key=lambda key: (len(key), key)):  # the oldest first
+                self.store.wake(self.name, shop_order_id)
+            yield from self._process(cursor, lease, limit_s)
 
     def _cursor(self, since: datetime | None) -> ShopCursor:
         """Return the stored cursor, or a new one. An earlier `since` moves the start date back."""

@@ -123,6 +123,9 @@ class _AdjustForCounter(AdjustStock):
         later_events = [row.event for row in context.store.read(context.store.stock.versions_before({stream: at}))]
         if any(isinstance(event, stocks.StockCounted) and event.counted_at >= at for event in later_events):
             return [StockPlan()]
+        is_retracked = any(isinstance(event, stocks.StockTrackingChanged) and event.at >= at for event in later_events)
+        if is_retracked or not stock.is_tracked:
+            return [StockPlan()]
         if command.movement.needs_count:
             raise CommandRefused("the order was never imported. Record a stock count of the SKU")
         for event in later_events:

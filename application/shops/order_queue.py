@@ -19,8 +19,10 @@ from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, S
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.counter_sales import CounterSales
+from orderwright.application.shops.import_gate import ImportGate
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
+from orderwright.application.shops.stock_follower import StockFollower
 from orderwright.domain import errors
 from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.id_encoding import decode_id
@@ -58,6 +60,8 @@ class OrderQueue:
     tracking_url: Callable[[str, str], str]
     notifies: bool
     dry_run: bool
+    follower: StockFollower | None = None
+    gate: ImportGate | None = None
 
     def process(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor, lease: Lease) -> Iterator[Entry]:
         """Read the rows together, except that an order which has failed is read alone and cannot fail others again."""
@@ -81,7 +85,10 @@ class OrderQueue:
         outcomes = list[Outcome]()
         try:
             orders = self._fetch([row.shop_order_id for row in rows]) if rows else {}
-            for outcome in self.orders.apply(rows, orders, cursor):
+            outcomes += self.gate.delay(rows, orders) if self.gate else []
+            delayed = {outcome.row.shop_order_id for outcome in outcomes}
+            ready = [row for row in rows if row.shop_order_id not in delayed]
+            for outcome in self.orders.apply(ready, orders, cursor):
                 outcomes.append(self.counter.book(outcome, orders.get(outcome.row.shop_order_id)))
         except _OUTAGES:
             raise
@@ -99,6 +106,8 @@ class OrderQueue:
                 orders[key] = order
             elif not self.dry_run:
                 self.store.wake(self.name, order.id)
+        if self.follower:
+            self.follower.record(orders.values())
         return orders
 
     def _reread(self, row: ShopOrderRow, *, written: int = 0, incident: str = "") -> Outcome:

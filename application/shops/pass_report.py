@@ -8,7 +8,8 @@ from typing import Literal, NamedTuple
 from orderwright.application.ports.shop_store import ShopOrderRow
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 
-Action = Literal["import", "update", "report", "complete", "skip", "older", "problem", "stock", "stock later"]
+StockAction = Literal["first stock", "stock", "stock later", "stock kept"]
+Action = Literal["import", "update", "report", "complete", "skip", "older", "problem"] | StockAction
 
 
 class Entry(NamedTuple):

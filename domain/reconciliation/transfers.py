@@ -78,7 +78,7 @@ class TransferReconciler:
             self._counted_at[stream] = event.counted_at
         elif isinstance(event, stocks.StockAdjusted):
             self._write_off(sku, -event.quantity)  # does nothing if the adjustment adds units
-        elif not isinstance(event, stocks.StockCountRequested):
+        elif not isinstance(event, stocks.StockCountRequested | stocks.StockTrackingChanged):
             self._read_delivery(stream, warehouse, sku, event)
 
     def differences(self) -> Iterator[tuple[tuple[str, str], Difference]]:

@@ -20,6 +20,7 @@ from orderwright.domain.stock.commands import Receive as Receive
 from orderwright.domain.stock.commands import Record as Record
 from orderwright.domain.stock.commands import Release as Release
 from orderwright.domain.stock.commands import StockCommand as StockCommand
+from orderwright.domain.stock.commands import SupplyUntracked as SupplyUntracked
 from orderwright.domain.stock.commands import TransferOut as TransferOut
 from orderwright.domain.stock.commands import decide as decide
 from orderwright.domain.stock.events import AllocationReleased as AllocationReleased
@@ -35,6 +36,7 @@ from orderwright.domain.stock.events import StockEvent as StockEvent
 from orderwright.domain.stock.events import StockExpected as StockExpected
 from orderwright.domain.stock.events import StockReceived as StockReceived
 from orderwright.domain.stock.events import StockShipped as StockShipped
+from orderwright.domain.stock.events import StockTrackingChanged as StockTrackingChanged
 from orderwright.domain.stock.events import StockTransferred as StockTransferred
 from orderwright.domain.stock.events import movements as movements
 from orderwright.domain.stock.ledger import Effect as Effect

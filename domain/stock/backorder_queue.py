@@ -59,8 +59,8 @@ class BackorderQueue:
         return merge(*map(self._entries_at, self._ledgers), key=lambda entry: entry.since)
 
     def unallocated(self) -> dict[str, int]:
-        """Return the units that belong to no parcel, by warehouse."""
-        return {warehouse: max(0, ledger.stock().unallocated()) for warehouse, ledger in self._ledgers.items()}
+        """Return the units that parcels can still get, by warehouse."""
+        return {warehouse: max(0, ledger.stock().allocatable()) for warehouse, ledger in self._ledgers.items()}
 
     def next_place(self, now: datetime) -> datetime:
         """Return a `Claim.since` that comes after all others, even if the clock has not advanced."""
@@ -95,8 +95,9 @@ class BackorderQueue:
         if len(stocked) > 1 and self._has_whole_bundle(free_by_sku):
             return self._left_for_order(_merged_entries(queues), free_by_sku, own_id, place)
         # Each warehouse that has a queue has enough for all of it, and for this order.
-        if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
-            return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
+        spare = {warehouse: max(0, free[warehouse] - stock.backordered) for warehouse, stock in stocks.items()}
+        if all(not stock.backordered or spare[warehouse] >= needed for warehouse, stock in stocks.items()):
+            return spare
         # If some orders are limited to certain warehouses, what is left depends on the sequence of the orders.
         totals = self._usable_totals(free)
         if len(totals) > 1 and any(total.only_at for total in totals):

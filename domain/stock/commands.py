@@ -76,6 +76,19 @@ class Allocate(StockCommand, frozen=True, kw_only=True):
         return [StockAllocated(fulfillment_id=self.fulfillment_id, order_id=self.order_id, quantity=self.quantity)]
 
 
+class SupplyUntracked(StockCommand, frozen=True, kw_only=True):
+    """Add the units that an allocation of `quantity` would lack, if the SKU is not tracked."""
+
+    quantity: int
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        lacking = self.quantity - stock.unallocated()
+        if stock.is_tracked or lacking <= 0:
+            return []
+        return [StockAdjusted(quantity=lacking, reason="not tracked", by="allocation", at=self.at)]
+
+
 class Backorder(StockCommand, frozen=True, kw_only=True):
     """Set an order's backordered quantity. A quantity of 0 only keeps its queue position."""
 

@@ -106,6 +106,18 @@ class StockCountRequested(Event, frozen=True, kw_only=True):
     at: datetime
 
 
+class StockTrackingChanged(Event, frozen=True, kw_only=True):
+    """Orderwright started or stopped counting the SKU at this warehouse, as a connected shop did.
+
+    While it is not tracked, every order gets its units: a `StockAdjusted` adds those that an allocation lacks. A
+    `StockCounted` also starts the tracking.
+    """
+
+    is_tracked: bool
+    by: str
+    at: datetime
+
+
 class StockExpected(Event, frozen=True, kw_only=True):
     """An inbound delivery of `quantity` units was announced or changed. `outstanding` of them have not arrived yet.
 
@@ -150,6 +162,7 @@ BookingEvent = (
     | StockAdjusted
     | StockCounted
     | StockCountRequested
+    | StockTrackingChanged
     | StockExpected
     | IncomingStockCancelled
     | StockTransferred

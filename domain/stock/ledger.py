@@ -25,10 +25,11 @@ from orderwright.domain.stock.events import (
     StockExpected,
     StockReceived,
     StockShipped,
+    StockTrackingChanged,
     StockTransferred,
     movements,
 )
-from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
+from orderwright.domain.stock.state import PLAIN_CLAIM, UNLIMITED, Claim, Incoming, Stock
 
 
 class Effect(NamedTuple):
@@ -49,6 +50,7 @@ class _UndoRecord(NamedTuple):
     backordered: int
     incoming: Mapping[str, Incoming]
     counted_at: datetime | None
+    is_tracked: bool
     entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
     position: Fraction | int = 0  # the backorder's sort key, with which it returns to its position in the queue
     claim: Claim = PLAIN_CLAIM
@@ -71,6 +73,7 @@ class Ledger:
         self._backorders = dict(start.backorders)
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
         self._counted_at = start.counted_at
+        self._is_tracked = start.is_tracked
         self._claims = dict(start.claims)
         self.demand = Counter[tuple[tuple[str, ...], Recipe]]()
         for order_id in start.backorders:
@@ -94,6 +97,7 @@ class Ledger:
             incoming=self._incoming,
             counted_at=self._counted_at,
             claims=self._claims,
+            is_tracked=self._is_tracked,
         )
 
     def last_since(self) -> datetime | None:
@@ -125,7 +129,7 @@ class Ledger:
 
     def propose(self, event: StockEvent) -> None:
         """Apply an uncommitted event so that it can be undone."""
-        totals = (self._on_hand, self._allocated, self._backordered, self._incoming, self._counted_at)
+        totals = (self._on_hand, self._allocated, self._backordered, self._incoming, self._counted_at, self._is_tracked)
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 position = self._positions.get(order_id, 0)
@@ -146,6 +150,7 @@ class Ledger:
         self._backordered = change.backordered
         self._incoming = change.incoming
         self._counted_at = change.counted_at
+        self._is_tracked = change.is_tracked
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
@@ -175,14 +180,14 @@ class Ledger:
         changes = self._latest(count)
         stock = self.stock()
         before = changes[0] if changes else stock
-        unallocated = before.on_hand - before.allocated
+        unallocated = before.on_hand - before.allocated if before.is_tracked else UNLIMITED
         moved = any(
             (change.claim.since, change.claim.only_at) != (change.event.since, change.event.only_at)
             for change in changes
             if change.entry and isinstance(change.event, StockBackordered)
         )
         return Effect(
-            freed=stock.unallocated() - unallocated + max(0, before.backordered - stock.backordered),
+            freed=stock.allocatable() - unallocated + max(0, before.backordered - stock.backordered),
             had_stock=unallocated > 0,
             was_short=unallocated < before.backordered,
             moved=moved,
@@ -203,6 +208,9 @@ class Ledger:
                 self._set_incoming(delivery, None)
             case StockCounted():
                 self._counted_at = event.counted_at
+                self._is_tracked = True
+            case StockTrackingChanged():
+                self._is_tracked = event.is_tracked
             case StockAdjusted() | StockCountRequested() | StockTransferred():
                 pass
             case _:

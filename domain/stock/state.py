@@ -18,6 +18,7 @@ class Claim(Struct, frozen=True, kw_only=True, gc=False):
 
 
 PLAIN_CLAIM = Claim()
+UNLIMITED = 10**15  # more units than all orders together can need
 
 
 class Incoming(Struct, frozen=True, kw_only=True):
@@ -33,7 +34,7 @@ class Stock(Struct, frozen=True, kw_only=True):
     """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first.
 
     `claims` has the terms of the backorders. `incoming` is keyed by delivery ID. `counted_at` is the time of the latest
-    count.
+    count. `StockTrackingChanged` explains `is_tracked`.
     """
 
     on_hand: int = 0
@@ -44,10 +45,15 @@ class Stock(Struct, frozen=True, kw_only=True):
     incoming: Mapping[str, Incoming] = field(default_factory=dict)
     counted_at: datetime | None = None
     claims: Mapping[str, Claim] = field(default_factory=dict)
+    is_tracked: bool = True
 
     def unallocated(self) -> int:
         """Return the quantity on hand that belongs to no parcel."""
         return self.on_hand - self.allocated
+
+    def allocatable(self) -> int:
+        """Return the quantity that parcels can still get."""
+        return self.on_hand - self.allocated if self.is_tracked else UNLIMITED
 
     def available(self) -> int:
         """Return the quantity available to a new order. Negative if backorders exceed the unallocated stock."""

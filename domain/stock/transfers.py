@@ -20,6 +20,7 @@ from orderwright.domain.stock.events import (
     StockCountRequested,
     StockExpected,
     StockReceived,
+    StockTrackingChanged,
     StockTransferred,
 )
 from orderwright.domain.text import Text, product
@@ -52,6 +53,8 @@ class Transfer:
             case StockAdjusted():
                 if self.cancellation and warehouse == self.first.origin and event.quantity < 0:
                     self.is_origin_reduced = True
+            case StockTrackingChanged():
+                pass
             case _ if event.delivery != self.first.delivery:
                 pass
             case StockTransferred() if warehouse == self.first.origin:

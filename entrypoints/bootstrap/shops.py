@@ -22,9 +22,12 @@ from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.check import check_shop
 from orderwright.application.shops.connector import ShopConnector
 from orderwright.application.shops.counter_sales import CounterSales
+from orderwright.application.shops.import_gate import ImportGate
 from orderwright.application.shops.order_queue import OrderQueue
 from orderwright.application.shops.orders import ShopOrders
-from orderwright.application.shops.stock import SaleableStock, StockPublisher
+from orderwright.application.shops.saleable_stock import SaleableStock
+from orderwright.application.shops.stock import StockPublisher
+from orderwright.application.shops.stock_follower import StockFollower
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import order_intake
@@ -58,6 +61,13 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
     counter = CounterSales(
         name=name, warehouse=shop.counter_warehouse, handler=handler, store=store.shops, dry_run=dry_run
     )
+    saleable = _saleable(runtime)
+    follower = gate = None
+    if shop.follow_stock:
+        follower = StockFollower(
+            name=name, settings=shop, api=api, saleable=saleable, handler=handler, store=store.shops
+        )
+        gate = None if dry_run else ImportGate(saleable, api.stock_includes_orders)
     queue = OrderQueue(
         name=name,
         calls=calls,
@@ -68,8 +78,12 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         tracking_url=runtime.queries.tracking_url(),
         notifies=shop.emails == "shop",
         dry_run=dry_run,
+        follower=follower,
+        gate=gate,
     )
-    stock = StockPublisher(name=name, settings=shop, calls=calls, saleable=_saleable(runtime), store=store.shops)
+    stock = StockPublisher(
+        name=name, settings=shop, calls=calls, saleable=saleable, store=store.shops, follower=follower
+    )
     return ShopConnector(
         name=name, calls=calls, queue=queue, stock=stock, store=store.shops, open_feed=store.open_feed, now=store.now
     )
@@ -97,9 +111,7 @@ def check(runtime: Runtime, name: str) -> Iterator[Finding]:
     simulation = simulated_services(runtime.gateway.simulated_services())
     if simulation.state != "fail":
         api = _api(runtime, name, time.sleep)
-        yield from check_shop(
-            api, _saleable(runtime), _import_options(runtime, shop), publishes_stock=shop.publish_stock
-        )
+        yield from check_shop(api, _saleable(runtime), _import_options(runtime, shop), shop)
     yield simulation
 
 

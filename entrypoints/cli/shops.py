@@ -32,6 +32,7 @@ _TOTALS = {
     "import": "order(s) imported",
     "update": "order(s) updated",
     "report": "parcel(s) reported",
+    "first stock": "product(s) taken from the shop",
     "stock": "stock figure(s) changed",
     "skip": "order(s) skipped",
     "older": "older order(s) to import or ignore",
@@ -74,7 +75,9 @@ def sync(
     dry_run: DryRun = False,
     yes: Annotated[bool, typer.Option("--yes", help="on a terminal, do not ask before using a new start date")] = False,
 ) -> int:
-    """Make one pass: read the shop's changes, report parcels, and publish stock if that is on.
+    """Make one pass: read the shop's changes, report parcels, and follow and publish stock if that is on.
+
+    With the setting follow_stock, the first pass takes the opening stock from the shop.
 
     Exits with 1 if an order or the stock has a problem.
     """

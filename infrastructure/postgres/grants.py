@@ -61,6 +61,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "subscriptions": (_ALL, ""),
     "shops": (_ALL, ""),
     "shop_orders": (_ALL, ""),
+    "shop_stock": (_ALL, ""),
+    "shop_deductions": (_ALL, ""),
     "outgoing_webhook_endpoints": (_ALL, ""),
     "outgoing_webhook_deliveries": (_ALL, ""),
     "dead_letters": (_WRITE, ""),

@@ -1,14 +1,15 @@
 """Stores the progress of connected shops in PostgreSQL."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, fields
 from datetime import datetime, timedelta
 from typing import Any
 
+import msgspec
 from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.event_feed import Guard
-from orderwright.application.ports.shop_store import ShopCursor, ShopHealth, ShopOrderRow
+from orderwright.application.ports.shop_store import Deductions, ShopCursor, ShopHealth, ShopOrderRow, ShopStockRow
 from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.queries import load
@@ -87,6 +88,27 @@ class PostgresShops:
 
     def unshipped_orders(self) -> Sequence[str]:
         return [order_id for (order_id,) in self._run("unshipped_orders", stages=list(OPEN_STAGES))]
+
+    def stock_rows(self, shop: str, skus: Collection[str] | None = None) -> dict[str, ShopStockRow]:
+        rows = self._run("stock_rows", shop=shop, skus=None if skus is None else list(skus))
+        return {sku: msgspec.json.decode(state, type=ShopStockRow) for sku, state in rows}
+
+    def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
+        return dict(self._run("deductions", shop=shop, ids=list(ids)))
+
+    def save_stock(self, shop: str, rows: Collection[ShopStockRow], deductions: Deductions, guard: Guard) -> None:
+        arguments = {"shop": shop, "rows": Jsonb(msgspec.to_builtins(list(rows))), "deductions": Jsonb(deductions)}
+        with self._database.connection() as connection, transaction(connection):
+            guard(connection)
+            connection.execute(_SQL["save_stock_rows"], arguments, prepare=False)
+            connection.execute(_SQL["save_deductions"], arguments, prepare=False)
+
+    def forget_stock(self, shop: str) -> None:
+        self._run("forget_stock", shop=shop)
+
+    def history(self) -> str:
+        self._run("notice_restore")
+        return str(self._run("history")[0][0])
 
     def health(self) -> Sequence[ShopHealth]:
         return [ShopHealth(*row) for row in self._run("health")]

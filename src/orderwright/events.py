@@ -180,6 +180,7 @@ from orderwright.domain.stock import StockCountRequested as StockCountRequested
 from orderwright.domain.stock import StockExpected as StockExpected
 from orderwright.domain.stock import StockReceived as StockReceived
 from orderwright.domain.stock import StockShipped as StockShipped
+from orderwright.domain.stock import StockTrackingChanged as StockTrackingChanged
 from orderwright.domain.stock import StockTransferred as StockTransferred
 from orderwright.domain.values import Money as Money
 from orderwright.domain.values import OrderLine as OrderLine

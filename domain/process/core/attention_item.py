@@ -68,6 +68,7 @@ class ActionName(StrEnum):
     SKIP_STEP = auto()
     COUNT_STOCK = auto()
     WRITE_OFF_STOCK = auto()
+    RECEIVE_STOCK = auto()
     EXPECT_STOCK = auto()
     TRANSFER_STOCK = auto()
     SHOW_DELIVERY = auto()
@@ -340,6 +341,7 @@ _COMMANDS = {
     ActionName.SKIP_STEP: "steps skip {order} {step} {parcel_option} --reason ...",
     ActionName.COUNT_STOCK: "stock count {warehouse} {sku} QUANTITY",
     ActionName.WRITE_OFF_STOCK: "stock adjust {warehouse} {sku} -{quantity} --reason ...",
+    ActionName.RECEIVE_STOCK: "stock receive {warehouse} {sku} QUANTITY --delivery ID",
     ActionName.EXPECT_STOCK: "stock expect {warehouse} {sku} QUANTITY --delivery ID",
     ActionName.TRANSFER_STOCK: "stock transfer {warehouse} {destination} {sku} {quantity} --delivery ID",
     ActionName.SHOW_DELIVERY: "stock incoming --delivery {delivery}",

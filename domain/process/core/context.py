@@ -94,7 +94,7 @@ class StockBook:
         """Return the units of a SKU that the order may allocate, by warehouse. See `BackorderQueue.available_to`."""
         levels = {warehouse: self[stock_stream(warehouse, sku)] for warehouse in warehouses}
         if not any(stock.backordered for stock in levels.values()):
-            return {warehouse: max(0, stock.unallocated()) for warehouse, stock in levels.items()}
+            return {warehouse: max(0, stock.allocatable()) for warehouse, stock in levels.items()}
         other_parts = self._queues_of_other_parts(sku, warehouses)
         return self.queue(sku, warehouses).available_to(order_id, needed, since, other_parts)
 
@@ -132,7 +132,7 @@ class StockBook:
     def _may_be_whole(self, bundle: Recipe, warehouse: str) -> bool:
         """Return whether the warehouse may have all parts of one bundle. A part that is not loaded may be in stock."""
         parts = {stock_stream(warehouse, part.sku): part.quantity for part in bundle}
-        return all(stream not in self or self[stream].unallocated() >= units for stream, units in parts.items())
+        return all(stream not in self or self[stream].allocatable() >= units for stream, units in parts.items())
 
     @cached_property
     def _warehouses(self) -> set[str]:

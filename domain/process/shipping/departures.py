@@ -196,7 +196,7 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
     for sku, quantity in sorted(by_sku(units).items()):
         stream = stock_stream(parcel.warehouse(), sku)
         reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
-        changes += on_stock(context, stream, reversal)
+        changes += on_stock(context, stream, reversal, stocks.SupplyUntracked(quantity=quantity, at=context.now))
         deducted = min(quantity, context.stock[stream].unallocated())
         if deducted:
             allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted)

@@ -217,10 +217,12 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     report = fulfillments.ReportShortPick(units=removed, cause=SHORT_PICK, by=by, at=context.now, intact=intact)
     changes = on_fulfillment(view, number, report)
     reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
-    if parcel.is_untracked():
+    streams = (stock_stream(warehouse, sku) for sku in by_sku(missing))
+    if parcel.is_untracked() or not all(context.stock[stream].is_tracked for stream in streams):
         reduce = replace(reduce, excludes="skus", waits_at=next_warehouse(view, warehouse, context))
-        return changes + on_order(view, reduce)
     changes += on_order(view, reduce)
+    if parcel.is_untracked():
+        return changes
 
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):

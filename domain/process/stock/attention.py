@@ -36,6 +36,7 @@ def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None =
 def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
     """Describe an order's backorder of a SKU that no warehouse knows, or only a `supplier`. Both IDs are encoded."""
     key = f"sku-{sku}"
+    receive = Action(ActionName.RECEIVE_STOCK, sku=sku)
     expect = Action(ActionName.EXPECT_STOCK, sku=sku)
     dismiss = Action(ActionName.DISMISS, order_id, item=key)
     if supplier:
@@ -46,14 +47,14 @@ def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
             f" for this order: only {supplier} has it, but it lacks the rest of the bundle or may not ship the order",
         )
         advice = "Receive or expect the SKU at a warehouse that tracks its stock, or cancel what cannot ship."
-        actions = (expect, Action(ActionName.CANCEL_ORDER, order_id), dismiss)
+        actions = (expect, receive, Action(ActionName.CANCEL_ORDER, order_id), dismiss)
     else:
         tag = "unknown SKU"
         problem = Text(
             "The order waits for ", product(decode_id(sku)), ", which no warehouse has ever received or expected"
         )
         advice = "If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU."
-        actions = (Action(ActionName.SWAP_SKU, order_id, sku=sku), expect, dismiss)
+        actions = (Action(ActionName.SWAP_SKU, order_id, sku=sku), receive, expect, dismiss)
     return Item(kind=Kind.UNKNOWN_SKU, key=key, tag=tag, problem=problem, action=advice, actions=actions)
 
 

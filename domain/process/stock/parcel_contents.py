@@ -96,12 +96,15 @@ def allocate_stock(
     view: OrderView, assignment: orders.Assignment, context: Context, *, additional: bool = False
 ) -> Changes:
     """Allocate stock to the assignment's parcel. With `additional`, the parcel may already have some."""
-    allocations = []
+    allocations: list[tuple[str, stocks.StockCommand]] = []
     for sku, quantity in sorted(by_sku(assignment.units).items()):
         allocate = stocks.Allocate(
             fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity, additional=additional
         )
-        allocations.append((stock_stream(assignment.warehouse, sku), allocate))
+        stream = stock_stream(assignment.warehouse, sku)
+        if not context.stock[stream].is_tracked:
+            allocations.append((stream, stocks.SupplyUntracked(quantity=quantity, at=context.now)))
+        allocations.append((stream, allocate))
     return on_stocks(context, allocations)
 
 

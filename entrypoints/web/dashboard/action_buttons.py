@@ -230,6 +230,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.SKIP_STEP: ("skip_step_form", "Skip", "step"),
     ActionName.COUNT_STOCK: ("count_form", "Count {sku}", "stock"),
     ActionName.WRITE_OFF_STOCK: ("adjust_form", "Adjust {sku}", "stock"),
+    ActionName.RECEIVE_STOCK: ("receive_form", "Receive", "stock"),
     ActionName.EXPECT_STOCK: ("expect_form", "Expect", "stock"),
     ActionName.TRANSFER_STOCK: ("transfer_form", "Transfer stock", "transfer"),
     ActionName.SHOW_DELIVERY: _VIEW_DELIVERY,

@@ -90,9 +90,22 @@ SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order
 FROM shop_orders o WHERE o.problem_since IS NOT NULL
 
 -- name: count_requests
+-- A transfer's request names its delivery. That of a connected shop has a sentence, and ends with the next count.
 SELECT 'stock_check' AS kind, '' AS order_id, 'count-' || l.warehouse || '+' || l.sku AS key,
-    l.count_requested_at AS since, l.count_requested_for AS delivery, 'stock-' || l.warehouse || '+' || l.sku AS stream
+    l.count_requested_at AS since, l.count_requested_for AS cause, '' AS shop,
+    'stock-' || l.warehouse || '+' || l.sku AS stream
 FROM stock_levels_v1 l WHERE l.count_requested_at IS NOT NULL
+UNION ALL
+SELECT 'stock_check', '', 'shop-stock-' || s.shop || '+' || s.sku, (s.state ->> 'problem_since')::timestamptz,
+    s.state ->> 'problem', s.shop, concat('stock-', s.state ->> 'warehouse', '+', s.state ->> 'count_sku')
+FROM shop_stock s
+WHERE s.state ? 'problem' AND NOT EXISTS (
+    SELECT FROM stock_levels_v1 l CROSS JOIN LATERAL (
+        SELECT e.data FROM events e
+        WHERE e.stream = 'stock-' || l.warehouse || '+' || l.sku AND e.type = 'StockCounted'
+        ORDER BY e.version DESC LIMIT 1) AS c
+    WHERE l.sku = s.state ->> 'count_sku'
+      AND (c.data ->> 'counted_at')::timestamptz > (s.state ->> 'problem_since')::timestamptz OFFSET 0)
 
 -- name: overdue_deliveries
 SELECT d.delivery, array_agg(DISTINCT d.warehouse), count(DISTINCT d.sku), sum(d.outstanding)::bigint,
@@ -116,7 +129,7 @@ UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, i.decision, i.shop, '[]', NULL
 FROM ({shop_items}) AS i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.delivery, '', '', NULL, NULL, NULL, '', i.stream, '[]', NULL
+(SELECT i.kind, i.order_id, i.key, i.since, i.cause, '', '', NULL, NULL, NULL, i.shop, i.stream, '[]', NULL
 FROM ({count_requests}) AS i {one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 

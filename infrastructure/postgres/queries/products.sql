@@ -8,7 +8,9 @@ ON CONFLICT (sku) DO UPDATE SET name = excluded.name, position = excluded.positi
 WHERE excluded.position > old.position
 
 -- name: known
-SELECT k.sku, coalesce(n.name, ''), s.available
+-- A product that no order has named has its name from a connected shop.
+SELECT k.sku,
+    coalesce(nullif(n.name, ''), (SELECT min(state ->> 'name') FROM shop_stock WHERE sku = k.sku), ''), s.available
 FROM unnest(%(skus)b::text[]) AS k(sku)
 LEFT JOIN LATERAL (SELECT name FROM product_names_v1 WHERE sku = k.sku LIMIT 1) AS n ON true
 CROSS JOIN LATERAL (
@@ -27,5 +29,9 @@ UNION (SELECT sku FROM skus WHERE known AND lower(sku) >= lower(%(sku)s COLLATE 
 UNION (SELECT sku FROM skus WHERE known AND lower(sku) < lower(%(sku)s COLLATE "C") ORDER BY lower(sku) DESC LIMIT 20)
 
 -- name: named
-SELECT sku FROM product_names_v1 -- unsorted, so that the scan is sequential and can stop early
+SELECT sku FROM ( -- unsorted, so that the scan is sequential and can stop early
+    SELECT sku, name FROM product_names_v1
+    UNION ALL
+    SELECT s.sku, s.state ->> 'name' FROM shop_stock s
+    WHERE NOT EXISTS (SELECT FROM product_names_v1 n WHERE n.sku = s.sku)) AS names
 WHERE lower(name) LIKE ALL (%(ascii_words)s::text[]) AND name ~ ALL (%(patterns)s::text[]) LIMIT %(limit)s

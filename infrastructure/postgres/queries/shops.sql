@@ -117,6 +117,36 @@ SELECT e.data ->> 'order_id' FROM events e
 WHERE e.position > (SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary')
   AND e.type = 'OrderPlaced'
 
+-- name: stock_rows
+SELECT s.sku, s.state::text FROM shop_stock s
+WHERE s.shop = %(shop)s AND (%(skus)s::text[] IS NULL OR s.sku = ANY (%(skus)s::text[]))
+
+-- name: save_stock_rows
+INSERT INTO shop_stock (shop, sku, state)
+SELECT %(shop)s, r.state ->> 'sku', r.state FROM jsonb_array_elements(%(rows)s) AS r(state)
+ON CONFLICT (sku, shop) DO UPDATE SET state = excluded.state
+
+-- name: deductions
+SELECT d.shop_order_id, d.units FROM shop_deductions d
+WHERE d.shop = %(shop)s AND d.shop_order_id = ANY (%(ids)s::text[])
+
+-- name: save_deductions
+INSERT INTO shop_deductions (shop, shop_order_id, units)
+SELECT %(shop)s, d.key, d.value FROM jsonb_each(%(deductions)s) AS d
+ON CONFLICT (shop, shop_order_id) DO UPDATE SET units = excluded.units
+
+-- name: forget_stock
+WITH deductions AS (DELETE FROM shop_deductions WHERE shop = %(shop)s)
+DELETE FROM shop_stock WHERE shop = %(shop)s
+
+-- name: notice_restore
+SELECT notice_history()
+
+-- name: history
+-- A copy of the database in the same server has another object ID.
+SELECT concat(d.oid, ' ', (SELECT extract(epoch FROM max(r.at)) FROM restores r))
+FROM pg_database d WHERE d.datname = current_database()
+
 -- name: health
 SELECT s.name, extract(epoch FROM clock_timestamp() - least(s.listed_at, q.oldest))::double precision, q.backlog,
     (SELECT count(*) FROM shop_orders o WHERE o.shop = s.name AND o.problem_since IS NOT NULL),

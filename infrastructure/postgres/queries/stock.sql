@@ -51,7 +51,8 @@ FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
 CROSS JOIN LATERAL (
     SELECT FROM events e
     WHERE e.stream = s.stream AND e.recorded_at <= s.at
-      AND (e.type IN ('StockReceived', 'StockShipped', 'StockAdjusted', 'StockTransferred') OR e.data ->> 'origin' <> '')
+      AND (e.type IN ('StockReceived', 'StockShipped', 'StockAdjusted', 'StockTransferred', 'StockTrackingChanged')
+        OR e.data ->> 'origin' <> '')
     ORDER BY e.version LIMIT 1) AS moved
 
 -- name: versions_before

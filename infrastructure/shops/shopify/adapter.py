@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import cast
 
@@ -88,6 +88,7 @@ class ShopifyApi:
     """One location of a Shopify shop. Any method but `check` raises `Misconfigured` if the location is not clear."""
 
     stock_includes_orders = True
+    listing_lag = timedelta(minutes=5)  # the listing is a search, whose index follows the orders
 
     def __init__(self, context: ShopContext) -> None:
         self._name = context.name

@@ -303,6 +303,7 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         restocked={key: units for key, units in returned.items() if key in lines},
         counter_movements=[] if is_ignored_test else list(_counter_movements(order, physical, location)),
         reserved=_reserved(order, physical, location),
+        deducted=_deducted(order, physical, location, returned),
         raw=[each for each in fulfillable if each.is_ours and each.status in _SHIPPABLE],
     )
 
@@ -458,6 +459,18 @@ def _reserved(order: _Order, lines: dict[str, _Line], location: str) -> dict[str
             if (line := lines.get(numeric_id(each.line_item.id))) and line.variant_sku and each.inventory_item_id:
                 reserved[line.variant_sku] += each.remaining_quantity
     return dict(+reserved)
+
+
+def _deducted(order: _Order, lines: dict[str, _Line], location: str, returned: Counter[str]) -> dict[str, int]:
+    """Return the units that the location has fulfilled and not restocked, by the variant's current SKU."""
+    shipped = Counter[str]()
+    for fulfillment in order.fulfillments:
+        if fulfillment.status == "SUCCESS" and fulfillment.location in {_Id(location), None}:
+            shipped += fulfillment.units()
+    deducted = Counter[str]()
+    for key, line in lines.items():
+        deducted[line.variant_sku] += shipped[key] - returned[key]
+    return {sku: units for sku, units in deducted.items() if sku and units}
 
 
 def _payment(order: _Order) -> _Payment:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from typing import cast
 
@@ -26,6 +26,7 @@ class WooCommerceApi:
     """One WooCommerce shop. WooCommerce has no rate limit of its own, so the adapter never waits."""
 
     stock_includes_orders = False
+    listing_lag = timedelta(0)
 
     def __init__(self, context: ShopContext) -> None:
         self._settings = context.settings

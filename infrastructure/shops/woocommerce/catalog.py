@@ -17,6 +17,7 @@ from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.infrastructure.shops.woocommerce.client import (
     PAGE_SIZE,
     Client,
+    Forbidden,
     NoRoute,
     Refused,
     Resource,
@@ -151,7 +152,7 @@ class Catalog:
         try:
             reply, _ = self._client.request("/settings/products/woocommerce_weight_unit", {"_fields": "id,value"})
             return _GRAMS.get(JsonObject(reply).text("value"), 0)
-        except (Poison, NoRoute, CommandRefused):
+        except (Poison, Forbidden, NoRoute, CommandRefused):
             return 0
 
     def _find(self, path: str, ids: Iterable[int], status: str = "any") -> dict[int, Resource]:

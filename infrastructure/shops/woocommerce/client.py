@@ -47,6 +47,10 @@ class Refused(Poison):
         super().__init__(reason)
 
 
+class Forbidden(Transient):
+    """The shop rejected the key, or the key's user lacks a right."""
+
+
 class NoRoute(Transient):
     """The shop lacks an endpoint, because it is too old or a feature is off."""
 
@@ -198,7 +202,7 @@ def _raise_for_status(status: int, code: str, response: HttpResponse) -> NoRetur
         target = re.split(r"/wp-json|[?#]", response.headers.get("location", ""))[0][:200]
         raise Transient(f"the shop redirects to {target!r}; set url to the shop's final address, or {_API_ADVICE}")
     if status in {401, 403} and code:
-        raise Transient(
+        raise Forbidden(
             f"{failure}; check key and secret, that the key has the permission Read/Write and belongs to a shop "
             "manager, and that url is the site address in WordPress. If the web server drops the Authorization header, "
             "set keys_in_url = true"

@@ -82,7 +82,8 @@ def snapshot(
     )
     try:
         result = replace(result, shipments=_reports(source, related))
-        result = replace(result, reserved=_reserved(source, kinds))
+        reserved = _reserved(source, kinds)
+        result = replace(result, reserved=reserved, deducted=reserved)
         result = replace(result, **_lines_and_refunds(source, kinds, related))
         result = replace(result, shipments=[*result.shipments, *_staff_shipments(source, related)])
         result = replace(result, counter_movements=list(_counter_movements(source, result, related)))

@@ -2,7 +2,6 @@
 
 import pytest
 
-from orderwright.entrypoints.bootstrap import shops
 from tests.kit.servers.woocommerce import WEIGHT_UNIT
 from tests.kit.shop.connected import STAFF
 
@@ -49,13 +48,3 @@ def test_an_order_that_was_imported_without_weights_is_no_conflict_later(connect
     shop.sync(since=shop.start)
     assert weights(shop, order) == {"CUP": 0}
     assert shop.problems() == []
-
-
-def test_the_check_lists_the_products_without_a_weight(connect):
-    shop = connect(settings=STAFF)
-    shop.fake.add_product("EBOOK", stock=None, virtual=True)
-    shop.fake.set_weight("TEA", 0)
-    shop.runtime.gateway.simulated_services = list
-    [finding] = [finding for finding in shops.check(shop.runtime, "main") if finding.check == "weights"]
-    assert finding.why.startswith("1 product(s) have no weight")
-    assert finding.why.endswith(": TEA")

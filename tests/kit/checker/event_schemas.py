@@ -306,6 +306,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "counted_at": "timestamp",
         **_BOOKED,
     },
+    "StockTrackingChanged": {"is_tracked": "flag", "by": "nonblank", "at": "timestamp"},
     "StockCountRequested": {"delivery": "nonblank", "at": "timestamp"},
     "StockExpected": {
         **dict.fromkeys(("quantity", "outstanding"), "amount"),

@@ -631,7 +631,7 @@ class StockModel:
     def apply(self, event: Event) -> None:
         """Apply an event of the stock stream."""
         data, self.last = event.data, event
-        self.known |= event.type in {"StockReceived", "StockAdjusted", "StockExpected"}
+        self.known |= event.type in {"StockReceived", "StockAdjusted", "StockExpected", "StockTrackingChanged"}
         self._apply_to_delivery(event)
         match event.type:
             case "StockReceived":

@@ -347,7 +347,7 @@ _PARCEL_TABLES = {
 _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted", "StockCounted", "StockExpected", "IncomingStockCancelled", "StockTransferred"),
-    "StockCountRequested",
+    *("StockCountRequested", "StockTrackingChanged"),
 }
 _DELIVERY_RESULTS = (["Delivered"], ["Undelivered"])
 FIRST_EVENTS = {category: [event for state, event in table if state == "new"] for category, table in _TABLES.items()}

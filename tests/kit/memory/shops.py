@@ -57,6 +57,10 @@ class MemoryShops:
             if row.number.upper() == each.upper() != ""
         ]
 
+    def wake_problems(self, shop):
+        for row in [row for row in self.all.values() if row.due_at and (row.problem or row.failures)]:
+            self.wake(shop, row.shop_order_id)
+
     def due(self, _shop, limit):
         due = [row for row in self.all.values() if row.due_at and row.due_at <= self._store.now()]
         return sorted(due, key=lambda row: (not row.order_id, row.due_at))[:limit]
@@ -85,5 +89,22 @@ class MemoryShops:
         ids = [row.event.order_id for row in events if isinstance(row.event, OrderPlaced)]
         return [view.order_id for view in read_views(self._store, ids) if view.has_unshipped_goods()]
 
-    def forget(self, _shop):
+    def stock_rows(self, _shop, skus=None):
+        return {sku: row for sku, row in self._stock.items() if skus is None or sku in skus}
+
+    def deductions(self, _shop, ids):
+        return {key: self._deductions[key] for key in ids if key in self._deductions}
+
+    def save_stock(self, _shop, rows, deductions, _guard):
+        self._stock |= {row.sku: row for row in rows}
+        self._deductions |= deductions
+
+    def forget_stock(self, _shop):
+        self._stock, self._deductions = {}, {}
+
+    def history(self):
+        return "first"
+
+    def forget(self, shop):
+        self.forget_stock(shop)
         self._cursor, self.all, self._modified, self._unread = None, {}, {}, set()

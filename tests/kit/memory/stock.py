@@ -62,7 +62,8 @@ class MemoryStock:
 
     def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
         rows = [row for row in self._read(dict.fromkeys(streams, 0)) if row.recorded_at <= time]
-        return list({row.stream for row in rows if movements(row.event) or getattr(row.event, "origin", "")})
+        moved = {row.stream for row in rows if movements(row.event) or getattr(row.event, "origin", "")}
+        return list(moved | {row.stream for row in rows if hasattr(row.event, "is_tracked")})
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         versions = dict.fromkeys(times, 0)

@@ -20,7 +20,7 @@ TESTED = {
     "docs/failure-tutorial.md": (19, "system/docs/test_failure_tutorial.py"),
     "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
     "docs/how-to/connect-a-shop.md": (
-        2,
+        1,
         "integration/application/shops/test_processes.py",
         "integration/application/shops/test_opening_stock.py",
     ),

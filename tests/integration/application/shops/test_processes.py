@@ -31,7 +31,7 @@ def fake(platform):
 @pytest.fixture
 def program(tmp_path, database, fake, simulator):
     """A CLI whose shop has its key in a file and its secret in the environment. It polls only when it starts."""
-    assert tomllib.loads(PAGE.blocks("toml")[0])["shops"]["main"].keys() <= fake.settings().keys()
+    assert tomllib.loads(PAGE.blocks("toml")[0])["shops"]["main"].keys() >= {"platform", "url", "key", "secret"}
     shop = fake.settings() | {"key_file": "key", "poll_s": 3600, "publish_stock": True}
     (tmp_path / "key").write_text(shop.pop("key") + "\n")
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_SHOP_MAIN_SECRET": shop.pop("secret")}

@@ -1,0 +1,244 @@
+"""Random histories of the stock of a connected shop with `follow_stock`, and the model of the shelf that judges them.
+
+Staff type stock into the shop, add products and switch their counting, while customers order, requests fail and passes
+crash. The model counts the shelf from what people did. In the end, Orderwright has that quantity of every counted SKU,
+and the shop offers what no order needs. A clerk counts a product only if an item asks for it.
+"""
+
+from collections import Counter
+from contextlib import suppress
+from itertools import islice
+
+from orderwright import commands as c
+from orderwright.domain.errors import CommandRefused, Transient
+from orderwright.domain.id_encoding import encode_id
+from tests.kit.servers.fake_shop import NotPossible
+
+
+def is_stock_write(request):
+    return ("/products/" in request.target and "/batch" in request.target) or b"inventorySetQuantities" in request.body
+
+
+def levels(shop, sku):
+    """Return the stock of a SKU at the first warehouse."""
+    [stock] = shop.connector.stock.saleable.stock_of([encode_id(sku)]).values()
+    return next(iter(stock.levels.values()))
+
+
+class StockHistory:
+    """`shelf` has the units of each counted product, including those of unshipped orders."""
+
+    def __init__(self, shop, rng):
+        self.shop, self.fake, self.rng = shop, shop.fake, rng
+        self.warehouse = shop.runtime.settings.warehouses[0].id
+        self.shelf = {"CUP": 20, "TEA": 20}
+        self.skus = ["CUP", "TEA"]
+        self.unshipped = {}  # by order, its units by SKU
+        self.returnable = []  # (order, SKU) of shipped units
+        self.reported_later = []
+        self.trace = []
+        self.done = Counter()
+        self.taken = {"CUP", "TEA"}  # the SKUs that the connector knew at the last review
+        self.typed = set()  # the SKUs that staff have typed since then
+        self.has_delayed_write = False
+        shop.advance(3)
+
+    def run(self, steps):
+        weights = {
+            self.order: 6,
+            self.pay: 2,
+            self.cancel: 2,
+            self.refund_unshipped: 1,
+            self.ship: 4,
+            self.take_back: 2,
+        }
+        weights |= {self.sell_at_counter: 2, self.type_stock: 5, self.add_product: 2, self.switch_counting: 1}
+        weights |= {self.book_here: 2, self.sync: 8, self.wait: 4, self.shop.work: 2, self.review: 2}
+        for _ in range(steps):
+            [action] = self.rng.choices(list(weights), list(weights.values()))
+            with suppress(NotPossible, CommandRefused):
+                self.trace.append((action.__name__, action()))
+                self.done[action.__name__] += 1
+        self.review()
+
+    def move(self, units, sign):
+        for sku, count in units.items():
+            if sku in self.shelf:
+                self.shelf[sku] += sign * count
+
+    def choose(self, candidates):
+        if not candidates:
+            raise NotPossible
+        return self.rng.choice(sorted(candidates))
+
+    def needed(self, sku):
+        return sum(units.get(sku, 0) for units in self.unshipped.values())
+
+    def for_sale(self):
+        """Customers buy only what is there, so that a shortage is no part of these histories."""
+        return [sku for sku in self.skus if sku not in self.shelf or self.shelf[sku] - self.needed(sku) >= 3]
+
+    # Customers
+
+    def order(self):
+        units = {self.choose(self.for_sale()): self.rng.randint(1, 3) for _ in range(2)}
+        key = self.fake.checkout(units, paid=self.rng.random() < 0.7)
+        self.unshipped[key] = units
+        return key, units
+
+    def pay(self):
+        self.fake.pay(self.choose(self.unshipped))
+
+    def cancel(self):
+        key = self.choose(self.unshipped)
+        self.fake.cancel(key)
+        del self.unshipped[key]
+        return key
+
+    def refund_unshipped(self):
+        key = self.choose([key for key, units in self.unshipped.items() if max(units.values()) > 1])
+        sku = max(self.unshipped[key], key=self.unshipped[key].get)
+        if not self.shop.id(key):
+            raise NotPossible
+        self.fake.refund(key, {sku: 1})
+        self.unshipped[key][sku] -= 1
+        return key, sku
+
+    def sell_at_counter(self):
+        """The connector leaves a sale to the first quantity if both happen in the same second."""
+        units = {self.choose(self.for_sale()): self.rng.randint(1, 2)}
+        self.shop.advance(2)
+        self.fake.sell_at_counter(units)
+        self.shop.advance(2)
+        self.move(units, -1)
+        return units
+
+    def take_back(self):
+        key, sku = self.choose(self.returnable)
+        self.returnable.remove((key, sku))
+        before = self.fake.stock_figure(sku)
+        self.fake.refund(key, {sku: 1})
+        if before is not None:
+            self.move({sku: self.fake.stock_figure(sku) - before}, 1)
+        return key, sku
+
+    # Staff
+
+    def ship(self):
+        """Ship an order after a complete pass, and report it with faults."""
+        self.shop.sync(stock=False)
+        self.shop.work()
+        key = self.choose([key for key in self.unshipped if self.shop.id(key) and self.fake.state(key) == "open"])
+        view = self.shop.view(key)
+        waiting = [parcel for parcel in view.fulfillments.values() if parcel.picking and not parcel.has_left()]
+        if view.order.backorders or view.order.holds or len(waiting) != 1:
+            raise NotPossible
+        self.shop.ship(key, tracking=f"T{len(self.trace)}")
+        units = self.unshipped.pop(key)
+        self.move(units, -1)
+        self.reported_later += [(key, sku) for sku in units]
+        return key, self.sync()
+
+    def type_stock(self):
+        sku = self.choose(self.shelf)
+        change = self.rng.choice([-2, -1, 4, 9])
+        if self.shelf[sku] + change < self.needed(sku) or self.fake.available(sku) + change < 0:
+            raise NotPossible
+        self.fake.type_stock(sku, self.fake.stock_figure(sku) + change)
+        self.shelf[sku] += change
+        self.typed.add(sku)
+        return sku, change
+
+    def book_here(self):
+        """Staff book only products that Orderwright has taken. The sizes differ from every sum of typed changes."""
+        sku = self.choose(self.taken & self.shelf.keys())
+        self.shop.pipeline.receive_stock(sku, 50)
+        self.shelf[sku] += 50
+        return sku
+
+    def add_product(self):
+        sku = f"NEW-{len(self.skus)}"
+        quantity = self.rng.choice([None, 0, 12])
+        self.rng.choice([self.fake.add_product, self.fake.add_variant])(sku, stock=quantity)
+        self.skus.append(sku)
+        if quantity is not None:
+            self.shelf[sku] = quantity
+        return sku, quantity
+
+    def switch_counting(self):
+        """Staff who switch the counting on type what is on the shelf. They switch once between two reviews."""
+        self.review()
+        sku = self.choose(self.skus)
+        if sku in self.shelf:
+            del self.shelf[sku]
+        else:
+            self.shelf[sku] = self.needed(sku) + 8
+        self.fake.type_stock(sku, self.shelf.get(sku))
+        self.returnable = [(key, other) for key, other in self.returnable if other != sku]
+        self.review()
+        return sku, self.shelf.get(sku)
+
+    # The connector
+
+    def sync(self):
+        """Make a pass with faults, or end it early as a crash would."""
+        rate = self.rng.choice([0, 0, 0.1, 0.3])
+        length = self.rng.choice([None, None, None, 1, 2])
+        faults = ["refuse", "drop_request", "drop_reply", "drop_reply", "delay"]
+
+        def choose_fault(request):
+            fault = self.rng.choice(faults) if self.rng.random() < rate else ""
+            self.has_delayed_write |= fault == "delay" and is_stock_write(request)
+            return fault
+
+        self.fake.fault = choose_fault
+        entries = []
+        passing = self.shop.passing(stock=self.rng.random() < 0.8)
+        with suppress(Transient):
+            entries += islice(passing, length)
+        passing.close()
+        self.fake.fault = lambda _request: ""
+        return rate, length, [tuple(entry) for entry in entries]
+
+    def wait(self):
+        self.fake.finish_delayed()
+        self.shop.advance(seconds := self.rng.choice([1, 3, 60, 400]))
+        return seconds
+
+    # The clerk, and the invariants
+
+    def catch_up(self):
+        self.fake.finish_delayed()
+        for _ in range(12):
+            self.shop.advance(4000)
+            entries = [entry for entry in self.shop.sync() if entry.action not in {"skip", "stock kept"}]
+            self.shop.work()
+            self.trace.append([tuple(entry) for entry in entries])
+            rows = self.shop.connector.store.stock_rows("main").values()
+            if not entries and all(row.seen is None and not row.writing for row in rows):
+                return
+        raise AssertionError("the connector never rests")
+
+    def review(self):
+        self.catch_up()
+        for row in self.shop.connector.store.stock_rows("main").values():
+            if row.problem:
+                self.trace.append(f"item: {row.problem}")
+                assert row.sku in self.typed or self.has_delayed_write, f"{row.sku} is listed without a cause"
+                self.done["items"] += 1
+                self.shop.advance(1)
+                count = c.CountStock(self.warehouse, row.sku, self.shelf[row.sku], packed_included=True, confirm=True)
+                self.shop.pipeline.client.execute(count)
+        self.catch_up()
+        self.taken = set(self.skus)
+        self.typed = set()
+        self.has_delayed_write = False
+        self.returnable += self.reported_later
+        self.reported_later = []
+        for sku in self.skus:
+            stock = levels(self.shop, sku)
+            assert stock.is_tracked == (sku in self.shelf), f"{sku} is not tracked as in the shop"
+            assert not stock.backordered, f"an order waits for {sku}"
+            if stock.is_tracked:
+                assert stock.on_hand == self.shelf[sku], f"{sku} has {stock.on_hand}, not {self.shelf[sku]}"
+                assert self.fake.available(sku) == self.shelf[sku] - self.needed(sku), f"the shop misstates {sku}"
