@@ -30,6 +30,7 @@ Kind = Literal["physical", "virtual", "unidentified"]
 _FIELDS = "id,parent_id,type,name,sku,virtual,manage_stock,stock_quantity,weight"
 _GRAMS = {"kg": 1000, "g": 1, "lbs": 453.59237, "oz": 28.349523125}
 _CACHE_S, _CACHE_SIZE = 60, 10_000
+_UNIT_CACHE_S = 3600
 # A sale between the check and the write is overwritten, so a batch is short.
 _STOCK_BATCH = 20
 _REGION_CODES = frozenset({"AU", "BR", "CA", "IN", "IT", "MX", "US"})
@@ -57,7 +58,8 @@ class Catalog:
         self._kinds: dict[ProductKey, Kind] = {}
         self._options: dict[int, set[tuple[str, str]]] = {}
         self._weights: dict[int, float] = {}  # in the shop's unit, by the ID of the product or variation
-        self._unit_g: float | None = None
+        self._unit_g = 0.0
+        self._unit_expires = 0.0
         self._regions: dict[str, dict[str, str]] = {}
         self._expires = 0.0
         self._lists_all_variations = True
@@ -68,7 +70,6 @@ class Catalog:
             self._kinds = {}
             self._options = {}
             self._weights = {}
-            self._unit_g = None
             self._expires = time.monotonic() + _CACHE_S
         kinds = {key: self._kinds[key] for key in keys if key in self._kinds}
         for batch in batches(sorted(keys - kinds.keys()), PAGE_SIZE):
@@ -82,8 +83,9 @@ class Catalog:
                 self._options[item["id"]] = _options(item)
             self._weights |= {number: _weight(item) for number, item in found.items()}
             kinds |= {key: _kind(key, found) for key in batch}
-        if self._unit_g is None and any(self._weights.values()):
+        if time.monotonic() > self._unit_expires and any(self._weights.values()):
             self._unit_g = self._read_unit_g()
+            self._unit_expires = time.monotonic() + _UNIT_CACHE_S
         self._kinds |= {key: kind for key, kind in kinds.items() if kind != "unidentified"}
         return kinds
 
@@ -93,7 +95,7 @@ class Catalog:
 
     def weight_g(self, key: ProductKey, quantity: int) -> int:
         """Return the weight of these units, or 0 if it is unknown or too large for an order. Call `kinds` first."""
-        grams = self._weights.get(key.variation or key.product, 0) * (self._unit_g or 0) * quantity
+        grams = self._weights.get(key.variation or key.product, 0) * self._unit_g * quantity
         return ceil(round(grams, 3)) if grams <= MAX_WEIGHT else 0
 
     def region_name(self, country: str, code: str) -> str:

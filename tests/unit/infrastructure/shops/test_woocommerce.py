@@ -166,7 +166,7 @@ def test_lines_are_checked_against_the_catalog(woo, connect, is_recent_version):
 
 def test_new_orders_are_read_in_few_requests_and_an_oversized_one_blocks_no_other(woo, connect):
     api, orders = connect(), [woo.checkout({"CUP": 1}) for _ in range(100)]
-    assert (len(api.read(orders)), woo.request_count) == (100, 2)
+    assert (len(api.read(orders)), woo.request_count) == (100, 3)  # the orders, their products and the unit of weight
 
     woo.orders[int(orders[0])]["customer_note"] = "x" * 2**20
     found = api.read(orders[:4])
