@@ -229,19 +229,8 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         problem = item.problem
         advice = item.action
         actions = item.actions
-    elif kind is Kind.STOCK_CHECK and row.step:  # for this kind, the query returns a shop's name in that column
-        warehouse, sku = warehouse_and_sku(row.subject)
-        problem = stored_text(row.problem, [decode_id(sku)])
-        advice = "Count the product. Until then, the shop offers the lower of the two quantities."
-        actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
-    elif kind is Kind.STOCK_CHECK and not row.order_id:  # a count that a transfer requested
-        warehouse, sku = warehouse_and_sku(row.subject)
-        delivery = row.problem  # for this kind, the query returns the delivery ID in that column
-        problem = Text(
-            "The stock of ", product(decode_id(sku)), f" at {warehouse} may be too high after transfer {delivery}"
-        )
-        advice = "Count the SKU there, because some units of the transfer may have been booked twice."
-        actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
+    elif kind is Kind.STOCK_CHECK and not row.order_id:
+        problem, advice, actions = _count_request(row)
     elif kind is Kind.SHOP_SYNC and row.step == "pending":  # for this kind, that column has the row's decision
         advice = (
             "Import it if its goods must still ship. If they have shipped, complete it in the shop instead. If you "
@@ -280,6 +269,20 @@ def _transfer_row(need: NeededTransfer) -> AttentionRow:
     return AttentionRow(
         item.kind, need.order_id, item.key, need.since, item.problem, item.action, item.command, actions=item.actions
     )
+
+
+def _count_request(row: AttentionRow) -> tuple[str, str, tuple[Action, ...]]:
+    """Return the problem, advice and actions of a count that a connected shop or a transfer has made necessary."""
+    warehouse, sku = warehouse_and_sku(row.subject)
+    actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
+    if row.step:  # for this kind, the query returns the shop's name in that column
+        advice = "Count the product. Until then, the shop offers the lower of the two quantities."
+        return stored_text(row.problem, [decode_id(sku)]), advice, actions
+    delivery = row.problem  # for a transfer, the query returns the delivery ID in that column
+    problem = Text(
+        "The stock of ", product(decode_id(sku)), f" at {warehouse} may be too high after transfer {delivery}"
+    )
+    return problem, "Count the SKU there, because some units of the transfer may have been booked twice.", actions
 
 
 def _sort_key(row: AttentionRow) -> tuple[datetime, str, str]:
