@@ -371,7 +371,8 @@ class Client:
             parcels: Select single parcels, such as `WEB-2001/2`.
             pick_list: Select the oldest parcels on the pick list instead.
             warehouse: Restrict the pick list to one warehouse.
-            unprinted: Omit the parcels whose current version was already downloaded.
+            unprinted: Omit the parcels whose current version was already downloaded. If such a request fails, its
+                parcels may count as printed, so print again without this option.
 
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.
@@ -402,7 +403,8 @@ class Client:
             parcels: Select single parcels, such as `WEB-2001/2`.
             pick_list: Select the oldest parcels on the pick list instead.
             warehouse: Restrict the pick list to one warehouse.
-            unprinted: Omit the parcels whose current version was already downloaded.
+            unprinted: Omit the parcels whose current version was already downloaded. If such a request fails, its
+                parcels may count as printed, so print again without this option.
 
         Returns:
             The file. Check `skipped` for the parcels that it does not contain.

@@ -78,7 +78,9 @@ class HttpTransport:
                 timeout=urllib3.Timeout(total=max(0.001, deadline - time.monotonic())),
             )
 
-        is_idempotent = bool(key) or operation.method == "GET" or operation.scope is Scope.SUBMIT
+        # A second request for the unprinted parcels would succeed without those in the lost response.
+        is_query = operation.method == "GET" and parameters.get("unprinted") != "true"
+        is_idempotent = bool(key) or is_query or operation.scope is Scope.SUBMIT
         try:
             try:
                 return send(reuse=is_idempotent)

@@ -2,15 +2,17 @@
 
 import json
 import socket
+import socketserver
 import ssl
 import subprocess
 import sys
+import threading
 from contextlib import closing
 
 import pytest
 
 from orderwright import Client, Misconfigured, PermissionDenied
-from orderwright.domain.errors import Unavailable
+from orderwright.domain.errors import OutcomeUnknown, Unavailable
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from tests.integration.entrypoints.client.forking_program import FORKING_PROGRAM
 from tests.kit.corpus import document
@@ -73,3 +75,20 @@ def test_a_lazy_client_reports_a_problem_on_each_call_until_it_is_solved(tmp_pat
             client.list_orders()
         monkeypatch.setenv("DATABASE_URL", database)
         assert client.list_orders().items == ()
+
+
+@pytest.mark.parametrize(("unprinted", "expected"), [(False, 2), (True, 1)])
+def test_a_query_whose_response_is_lost_is_repeated_unless_it_selects_unprinted_parcels(unprinted, expected):
+    requests = []
+
+    class CloseWithoutResponse(socketserver.BaseRequestHandler):
+        def handle(self):
+            requests.append(self.request.recv(65_536))
+
+    with socketserver.TCPServer(("127.0.0.1", 0), CloseWithoutResponse) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_address[1]}"
+        with Client.connect(url, token="token") as client, pytest.raises(OutcomeUnknown):
+            client.print_labels(pick_list=True, unprinted=unprinted)
+        server.shutdown()
+    assert len(requests) == expected
