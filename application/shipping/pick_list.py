@@ -29,6 +29,7 @@ from orderwright.domain.text import Text, join
 from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 PAGE = 100
+MAX_RECHECKED = 1_000
 _PAPER_DOCUMENTS: tuple[Document, ...] = ("label", "slip")
 _DOCUMENTS: tuple[Document, ...] = (*_PAPER_DOCUMENTS, "address")
 
@@ -110,10 +111,16 @@ class PickListQuery:
                     limit -= 1
             after = (page[-1][2], page[-1][1])
 
-    def to_pull(self, *, warehouse: str | None = None) -> list[ParcelToPull]:
-        """Return the printed parcels that must not ship, oldest first. Each has a needs-attention item."""
+    def to_pull(self, *, warehouse: str | None = None, hidden: Sequence[str] | None = None) -> list[ParcelToPull]:
+        """Return the printed parcels that must not ship, oldest first.
+
+        Each has a needs-attention item, unless the projector lags. The pick list already hides such a parcel, so this
+        also checks the orders in `hidden`, or by default the oldest orders that the read model lists.
+        """
+        if hidden is None:
+            hidden = [order_id for order_id, _, _ in self.models.picking(warehouse=warehouse, limit=MAX_RECHECKED)]
         items = self.models.attention(Kind.PARCEL_CHECK, limit=sys.maxsize, after=None, stalled=False)
-        order_ids = list(dict.fromkeys(item.order_id for item in reversed(items)))
+        order_ids = list(dict.fromkeys([*(item.order_id for item in reversed(items)), *hidden]))
         parcels: list[ParcelToPull] = []
         for start in range(0, len(order_ids), PAGE):
             for view in read_views(self.store, order_ids[start : start + PAGE]):

@@ -17,6 +17,7 @@ from typing import Literal, NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.shipping.pick_list import (
+    ParcelToPull,
     PickListEntry,
     PickListQuery,
     is_listed,
@@ -96,6 +97,7 @@ class PickListPages:
         self._query = query
         self._order_versions = order_versions
         self._lock = threading.Lock()
+        self._listed: Sequence[tuple[str, int]] = ()
         self._versions: Mapping[str, str] = {}
         self._keys: dict[str, dict[int, _Keys]] = {}
 
@@ -141,6 +143,12 @@ class PickListPages:
             known = [keys for order_id, parcel in listed if (keys := self._keys[order_id].get(parcel))]
         return [sum(keys.matches(wanted) for keys in known) for wanted in filters]
 
+    def to_pull(self, *, warehouse: str | None = None) -> list[ParcelToPull]:
+        """Return the printed parcels that must not ship, including those that a page has hidden."""
+        with self._lock:
+            hidden = [order_id for order_id, parcel in self._listed if parcel not in self._keys[order_id]]
+        return self._query.to_pull(warehouse=warehouse, hidden=hidden)
+
     def _refresh(self) -> list[tuple[str, int]]:
         """Reload the orders that changed, and return the read model's parcels, oldest first."""
         listed = [(order_id, number) for order_id, number, _ in self._query.models.picking(limit=sys.maxsize)]
@@ -148,6 +156,7 @@ class PickListPages:
         for _ in self._load([order_id for order_id in versions if versions[order_id] != self._versions.get(order_id)]):
             pass
         self._versions = versions
+        self._listed = listed
         self._keys = defaultdict(dict, {order_id: self._keys[order_id] for order_id in versions})
         return listed
 

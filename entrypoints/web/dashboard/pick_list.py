@@ -51,7 +51,7 @@ def index(context: RequestContext) -> Page:
     labels, slips = runtime.queries.pick_list_pages.counts(
         replace(wanted, unprinted="label"), replace(wanted, unprinted="slip")
     )
-    to_pull = runtime.queries.pick_list.to_pull(warehouse=params.get("warehouse"))
+    to_pull = runtime.queries.pick_list_pages.to_pull(warehouse=params.get("warehouse"))
     texts = [parcel.entry.change for parcel in page.parcels] + [parcel.contents for parcel in to_pull]
     data = {
         "to_pull": to_pull,
@@ -168,7 +168,7 @@ def _shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_
         summary += Text(" Summary: ", join(", ", totals), ".")
     texts = [plan.skipped for plan in plans]
     texts += [text for plan in plans if plan.question for text in plan.question.texts()]
-    to_pull = context.runtime.queries.pick_list.to_pull(warehouse=list_parameters(context).get("warehouse"))
+    to_pull = context.runtime.queries.pick_list_pages.to_pull(warehouse=list_parameters(context).get("warehouse"))
     texts += [parcel.contents for parcel in to_pull]
     skus = {units.sku for plan in shipped for units in plan.result.effect.units}
     data = {

@@ -74,6 +74,7 @@ def test_a_batch_ships_a_parcel_with_a_new_address_only_after_the_answer(packer,
         assert "because the address changed after printing" in text(response)
     assert "nobody confirmed" in text(packer.confirm(review(packer)))
     form = review(packer)
+    assert "/label/1/o1" in ParsedPage(form.text).links
     packer.get(download)
     assert "Shipped 1 parcel" in packer.follow(packer.confirm(form, **checkboxes(form)))
     assert order_items(shop.view("o1")) == []
@@ -116,3 +117,10 @@ def test_support_is_warned_and_the_cancelled_parcel_stays_listed_until_it_is_pul
     assert ("is recorded as pulled" in page, "Do not ship" in page) == (True, False)
     packer.get("/slip/1/o1")  # it says "Do not ship", so it needs no pulling
     assert order_items(shop.view("o1")) == []
+
+
+def test_a_stopped_parcel_is_listed_before_the_projector_and_the_workers_have_seen_it(packer, shop, runtime):
+    packer.get("/labels")
+    shop.handler.execute(c.CancelOrder("o1"), actor="office")
+    assert "Do not ship this printed parcel" in text(packer.get("/warehouse"))
+    assert [parcel.order_id for parcel in runtime.queries.pick_list.to_pull()] == ["o1"]
