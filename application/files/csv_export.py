@@ -10,9 +10,21 @@ _FORMULA_START = re.compile('(^|[;\t\r\n])(?=[\\s"]*[=+\\-@\uff1d\uff0b\uff0d\uf
 """In some locales, spreadsheets also start a cell after a semicolon, and accept full-width signs."""
 
 
+class Verbatim(str):
+    """Text that needs no apostrophe, because the caller has checked that it is harmless as a formula."""
+
+    __slots__ = ()
+
+
 def escape_formula(text: str) -> str:
     """Put an apostrophe before text that a spreadsheet could run as a formula."""
-    return _FORMULA_START.sub(r"\1'", text)
+    return text if isinstance(text, Verbatim) else _FORMULA_START.sub(r"\1'", text)
+
+
+def unescape_formula(text: str) -> str:
+    """Remove the apostrophes that `escape_formula` has added."""
+    plain = re.sub("(^|;)'", r"\1", text)
+    return plain if escape_formula(plain) == text else text
 
 
 def csv_chunks(columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Iterator[str]:

@@ -30,7 +30,8 @@ class Column:
     """A column to read. Headers match regardless of case, spacing, punctuation and a unit in brackets.
 
     For text, a header with the column's own name takes precedence over synonyms. Two matches for a `numeric` column
-    are always an error. An `exact` column also compares the text in brackets, as in `City (Shipping)`.
+    are always an error. An `exact` column also compares the text in brackets, as in `City (Shipping)`. If no other
+    header matches, the first of the `fallbacks` that the file has is used.
     """
 
     name: str
@@ -38,6 +39,7 @@ class Column:
     required: bool = True
     numeric: bool = False
     exact: bool = False
+    fallbacks: Sequence[str] = ()
 
     def is_among(self, normalized_headers: Container[str]) -> bool:
         return any(normalize_header(name) in normalized_headers for name in (self.name, *self.synonyms))
@@ -176,6 +178,9 @@ class Table:
             accepted = {normalize_header(column.name)}
             if column.numeric or accepted.isdisjoint(normalized):
                 accepted.update(map(normalize_header, column.synonyms))
+            if accepted.isdisjoint(normalized):
+                present = [name for name in map(normalize_header, column.fallbacks) if name in normalized]
+                accepted = set(present[:1])
             indexes = [index for index, name in enumerate(normalized) if name in accepted]
             if column.exact:
                 indexes = _exact_matches(column.name, names, indexes)

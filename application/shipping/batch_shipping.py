@@ -84,6 +84,7 @@ class PlannedShipment:
     code: str | None = None  # of the refusal that `skipped` describes
     payment: PaymentOnDelivery | None = None
     is_label_unprinted: bool = False
+    lacks_tracking: bool = False  # staff buy the label, and have not reported its number
 
     @property
     def location(self) -> str:
@@ -142,6 +143,9 @@ class BatchShipper:
             return plan.result
         return self.handler.execute(_command(plan), actor=self.actor, key=self._key(plan.shipment.parcel))
 
+    def is_order(self, order_id: str) -> bool:
+        return bool(self.handler.store.read_orders([encode_id(order_id)]))
+
     def _key(self, number: int | None) -> str:
         """Return one key per parcel, because keys are scoped to the order."""
         return self.key and f"{self.key}/{number}"
@@ -188,6 +192,7 @@ class BatchShipper:
         plan = PlannedShipment(shipment, result=result, contents=_contents(view, number), question=question)
         plan = replace(plan, payment=payment_on_delivery(view, number))
         plan = replace(plan, is_label_unprinted=awaits_printing(view, number, "label"))
+        plan = replace(plan, lacks_tracking=not change.after.fulfillments[number].is_numbered)
         if question and shipment.previewed == "":
             raise CommandRefused("it has changed, and nobody confirmed its contents; select it again")
         if shipment.previewed not in {None, plan.digest}:
@@ -338,10 +343,8 @@ def _labelled_parcel(shipment: Shipment, view: OrderView, owner: tuple[str, int]
     if parcel.has_left():
         return number, shipment.tracking or ""
     single = _single_command(number, ShipParcel(order_id, tracking=shipment.tracking or ""))
-    raise CommandRefused(
-        "the tracking number is that of a replaced label, so the parcel may have its old contents or address; "
-        + _REPORT_UNITS.format(single)
-    )
+    reason = "the tracking number is that of a replaced label, so the parcel may have its old contents or address; "
+    raise CommandRefused(Text(reason, _REPORT_UNITS, _run(f"{single} --line LINE:QUANTITY")))
 
 
 def _check_new_tracking(tracking: str) -> None:

@@ -9,7 +9,9 @@ from orderwright.domain.id_encoding import validate_id
 from orderwright.domain.public_model import PublicModel
 
 MAX_BATCH = 200
-FILE_SUFFIXES = {"application/pdf": ".pdf", "application/zpl": ".zpl", "text/html": ".html"}
+CSV = "text/csv"
+XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
+FILE_SUFFIXES = {"application/pdf": ".pdf", "application/zpl": ".zpl", "text/html": ".html", CSV: ".csv", XLSX: ".xlsx"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

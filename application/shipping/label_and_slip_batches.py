@@ -1,4 +1,4 @@
-"""Build one printable file with the labels, customs forms or packing slips of the selected parcels.
+"""Build one printable file with the labels, customs forms, packing slips or addresses of the selected parcels.
 
 These documents contain personal data, so this module logs the access. It also records them as printed.
 """
@@ -13,8 +13,10 @@ from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import EventStore, RecordedEvent
 from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.address_export import address_file, address_row
 from orderwright.application.shipping.barcodes import barcode_number
 from orderwright.application.shipping.batch_types import (
+    CSV,
     PrintBatch,
     Selection,
     SkippedParcel,
@@ -22,6 +24,7 @@ from orderwright.application.shipping.batch_types import (
     parse_parcel,
 )
 from orderwright.application.shipping.html_documents import HTML, Slip, render_slips
+from orderwright.application.shipping.label_defaults import LabelDefaults
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
 from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry
@@ -130,6 +133,31 @@ class PrintBatchBuilder:
             content = render_slips(slips, self.settings) if slips else b""
         return PrintBatch(
             content=content, media_type=HTML, parcels=_names(selected), skipped=tuple(skipped), has_more=has_more
+        )
+
+    def addresses(
+        self, selection: Selection, *, actor: str, all_or_nothing: bool = False, media_type: str = CSV
+    ) -> PrintBatch:
+        """Return the addresses of the selected parcels as a file for a carrier's portal."""
+        selected, skipped, has_more = self._select(selection, "address")
+        if selection.pick_list:  # the batch is complete without the pickups
+            selected = [parcel for parcel in selected if parcel.view.fulfillments[parcel.number].needs_label()]
+        defaults = LabelDefaults(self.settings)
+        rows = {}
+        included = []
+        for parcel in selected:
+            try:
+                row = address_row(parcel.view, parcel.number, self.documents.key_store, defaults)
+                rows[parcel.order_id, parcel.number] = row
+                included.append(parcel)
+            except CommandRefused as error:
+                skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
+        content = b""
+        if included and not (skipped and all_or_nothing):
+            included = self._release("address", included, selection, actor)
+            content = address_file([rows[p.order_id, p.number] for p in included], media_type) if included else b""
+        return PrintBatch(
+            content=content, media_type=media_type, parcels=_names(included), skipped=tuple(skipped), has_more=has_more
         )
 
     def return_label(self, order_id: str, number: int, *, actor: str) -> LabelFile:

@@ -30,8 +30,7 @@ from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 PAGE = 100
 MAX_RECHECKED = 1_000
-_PAPER_DOCUMENTS: tuple[Document, ...] = ("label", "slip")
-_DOCUMENTS: tuple[Document, ...] = (*_PAPER_DOCUMENTS, "address")
+_DOCUMENTS: tuple[Document, ...] = ("label", "slip", "address")
 
 
 class PickListEntry(NamedTuple):
@@ -215,7 +214,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         payment=payment_on_delivery(view, number),
         reprint=printouts.reprint_instruction(view, number),
         printed=[document for document in _DOCUMENTS if printouts.is_printed(view, number, document)],
-        unprinted=[document for document in _PAPER_DOCUMENTS if printouts.awaits_printing(view, number, document)],
+        unprinted=[document for document in _DOCUMENTS if printouts.awaits_printing(view, number, document)],
     )
 
 

@@ -1,18 +1,32 @@
-"""Read a CSV file of orders and tracking numbers. Errors name the line of the invalid row."""
+"""Read a CSV file of orders and tracking numbers. Errors name the line of the invalid row.
+
+A row names an order, or a parcel by the reference that the address export has passed to the carrier's portal.
+"""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from orderwright.application.files.csv_cells import TOTAL, parse_id, parse_units
+from orderwright.application.files.csv_export import unescape_formula
 from orderwright.application.files.csv_reader import Column, Row, Table
+from orderwright.application.files.text_files import MemoryFile
 from orderwright.application.shipping.batch_shipping import MAX_SHIPMENTS, Shipment
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import decode_id, validate_id
 
+_REFERENCE_HEADERS = (
+    *("reference", "reference number", "reference no", "reference 1", "order reference", "customer reference"),
+    *("shipment reference", "channel reference", "sendungsreferenz", "kundenreferenz", "referenz"),
+)
 _COLUMNS = (
-    Column("order_id", ("order", "order no", "order number")),
-    Column("tracking", ("tracking number", "tracking no", "tracking code", "tracking id", "shipment tracking number")),
+    Column("order_id", ("order", "order no", "order number"), fallbacks=_REFERENCE_HEADERS),
+    Column("reference", required=False, fallbacks=_REFERENCE_HEADERS),
+    Column(
+        "tracking",
+        ("tracking number", "tracking no", "tracking code", "tracking id", "shipment tracking number"),
+        fallbacks=("consignment number", "waybill number", "sendungsnummer", "paketnummer"),
+    ),
     Column(
         "carrier",
         ("carrier name", "shipping carrier", "shipment carrier", "tracking company", "courier"),
@@ -23,21 +37,32 @@ _COLUMNS = (
     Column("voided", ("void flag", "is voided", "shipment voided"), required=False),
     Column("return_label", ("is return label",), required=False),
 )
+_REFERENCE = re.compile(r"(.+)/P([1-9][0-9]{0,5})")
 _FORMATTED_NUMBER = re.compile(
     r"[0-9](?:[.,][0-9]+)?E\+?[0-9]{1,3}|[0-9]+[.,]0{1,2}|[0-9]{1,3}(?:[.,][0-9]{3})+(?:[.,]00)?", re.IGNORECASE
 )
 
 
-def read_shipments(path: Path, carrier: str = "") -> tuple[list[Shipment], list[str]]:
-    """Return the shipments and warnings. `carrier` is for rows that name none. Raises `CommandRefused`."""
+def parcel_reference(order_id: str, number: int) -> str:
+    """Name a parcel in a single cell. The `P` keeps a spreadsheet from reading `2026/1` as a date."""
+    return f"{order_id}/P{number}"
+
+
+def read_shipments(
+    path: Path | MemoryFile, carrier: str = "", is_order: Callable[[str], bool] = lambda _: False
+) -> tuple[list[Shipment], list[str]]:
+    """Return the shipments and warnings. Raises `CommandRefused`.
+
+    `carrier` is for rows that name none. `is_order` tells a reference from an order ID that looks like one.
+    """
     table = Table(path, _COLUMNS)
-    shipments = list(table.read(lambda rows: _parse(table, rows, carrier)))
+    shipments = list(table.read(lambda rows: _parse(table, rows, carrier, is_order)))
     if not shipments:
         raise CommandRefused("the file has no rows with a parcel to ship", field=str(path))
     return shipments, table.warnings
 
 
-def _parse(table: Table, rows: Iterator[Row], carrier: str) -> Iterator[Shipment]:
+def _parse(table: Table, rows: Iterator[Row], carrier: str, is_order: Callable[[str], bool]) -> Iterator[Shipment]:
     ignored: dict[str, None] = {}
     for count, (location, cells, unrecognized) in enumerate(rows, 1):
         if count > MAX_SHIPMENTS:
@@ -48,8 +73,7 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str) -> Iterator[Shipment
         if {cells["voided"].lower(), cells["return_label"].lower()} & {"true", "yes", "y", "1"}:
             table.warn(f"{location} was skipped, because its label is voided or for a return")
             continue
-        if not cells["order_id"]:
-            raise CommandRefused("order_id is empty; enter the order's ID, or remove the row", field=location)
+        order_id, parcel = _order_and_parcel(cells, location, is_order)
         if cells["quantity"]:
             raise CommandRefused(
                 "the row has a quantity, but a file ships only whole parcels; if every parcel is complete, remove the "
@@ -58,14 +82,42 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str) -> Iterator[Shipment
             )
         ignored |= dict.fromkeys(unrecognized)
         yield Shipment(
-            order_id=decode_id(parse_id(cells["order_id"], "order_id", location)),
-            parcel=_parcel(cells["parcel"], location),
+            order_id=order_id,
+            parcel=parcel,
             tracking=_tracking(cells["tracking"], location),
             carrier=cells["carrier"] or carrier,
             location=location,
         )
     if ignored:
         table.warn(f"these columns were ignored: {', '.join(repr(name[:40]) for name in list(ignored)[:10])}")
+
+
+def _order_and_parcel(
+    cells: Mapping[str, str], location: str, is_order: Callable[[str], bool]
+) -> tuple[str, int | None]:
+    """Prefer an exported reference, because a portal's own order number could be the ID of another order."""
+    parcel = _parcel(cells["parcel"], location)
+    for cell in (cells["reference"], cells["order_id"]):
+        text = cell[2:-1] if cell.startswith('="') and cell.endswith('"') else unescape_formula(cell)
+        if not (match := _REFERENCE.fullmatch(text)):
+            continue
+        order_id = validate_id(match[1], f"{location}: reference")
+        number = int(match[2])
+        if not is_order(text):
+            if parcel not in {None, number}:
+                raise CommandRefused(
+                    f"{text} names parcel {number}, but the parcel column has {parcel}", field=location
+                )
+            return order_id, number
+        if is_order(order_id) and parcel is None:
+            raise CommandRefused(
+                f"{text} is an order, and also parcel {number} of order {order_id}; write the order's ID and the "
+                "parcel's number in the columns order_id and parcel",
+                field=location,
+            )
+    if not cells["order_id"]:
+        raise CommandRefused("order_id is empty; enter the order's ID, or remove the row", field=location)
+    return decode_id(parse_id(cells["order_id"], "order_id", location)), parcel
 
 
 def _parcel(text: str, location: str) -> int | None:

@@ -17,6 +17,7 @@ from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.label_defaults import LabelDefaults
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import PLACEHOLDER
@@ -28,7 +29,6 @@ from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import Services
 from orderwright.infrastructure.gateways.health import mode
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.postgres.database import connect

@@ -1,10 +1,11 @@
-"""`orderwright parcels labels`, `forms` and `slips`: save labels, customs forms or packing slips as one file."""
+"""`orderwright parcels labels`, `forms`, `slips` and `addresses`: save the parcels' documents as one file."""
 
 import shlex
 import sys
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,6 +13,9 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.parcels import app
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 Orders = Annotated[
     list[str] | None,
@@ -71,6 +75,16 @@ def slips(cli: Cli, options: PrintOptions, *, unprinted: Unprinted = False) -> i
     return _save(cli, "slips", options, unprinted=unprinted)
 
 
+@command(app, "addresses")
+def addresses(cli: Cli, options: PrintOptions, *, unprinted: Unprinted = False) -> int:
+    """Save addresses, weights and amounts to collect as a CSV file for a carrier's portal.
+
+    If the name of --file ends in .xlsx, the file is a spreadsheet with text cells. The parcels in the file count as
+    printed. The exit codes are those of `parcels labels`.
+    """
+    return _save(cli, "addresses", options, unprinted=unprinted)
+
+
 def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
     """Write a printable file. A new file is readable only by its owner, because it contains addresses."""
     from orderwright.application.shipping.batch_types import FILE_SUFFIXES
@@ -91,7 +105,7 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
 
 
 def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False) -> int:
-    from orderwright.application.shipping.batch_types import Selection
+    from orderwright.application.shipping.batch_types import CSV, XLSX, PrintBatch, Selection
     from orderwright.entrypoints.bootstrap.web import api_backend
 
     orders = options.orders or []
@@ -107,8 +121,14 @@ def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False
     )
     with cli.runtime() as runtime:
         print_batches = api_backend(runtime).print_batches()
-        build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
-        batch = build(selection, actor=cli.actor)
+        is_spreadsheet = options.file is not None and options.file.suffix.lower() == ".xlsx"
+        builders: dict[str, Callable[..., PrintBatch]] = {
+            "labels": print_batches.labels,
+            "forms": print_batches.forms,
+            "slips": print_batches.slips,
+            "addresses": partial(print_batches.addresses, media_type=XLSX if is_spreadsheet else CSV),
+        }
+        batch = builders[kind](selection, actor=cli.actor)
     for item in batch.skipped:
         cli.echo(f"skipped {item.order_id}{f'/{item.number}' if item.number else ''}: {item.reason}")
     if not batch.content:

@@ -125,7 +125,8 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None,
         typer.Option(
-            help="CSV file with the columns `order_id` and `tracking`, and optionally `carrier` and `parcel`",
+            help="CSV file with the columns `order_id` (or `reference`) and `tracking`, and optionally `carrier` and "
+            "`parcel`",
             exists=True,
             dir_okay=False,
         ),
@@ -187,16 +188,19 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
     from orderwright.application.shipping.shipment_csv import read_shipments
 
     shipments = [Shipment(order_id=order_id, carrier=carrier) for order_id in dict.fromkeys(orders)]
-    if file is not None:
-        shipments, warnings = read_shipments(file, carrier)
-        cli.echo(*warnings)
     effects = []
+    without_tracking = []
     with cli.runtime() as runtime:
         shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=cli.actor, key=cli.key)
+        if file is not None:
+            shipments, warnings = read_shipments(file, carrier, shipper.is_order)
+            cli.echo(*warnings)
 
         def ship(plan: "PlannedShipment") -> "CommandResult":
             result = shipper.ship(plan, dry_run=cli.dry_run)
             effects.append(result.effect)
+            if plan.lacks_tracking:
+                without_tracking.append(plan.shipment.name)
             return result
 
         _warn_to_pull(cli, runtime.queries.pick_list.to_pull())
@@ -211,6 +215,8 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
         )
     if totals := describe_totals(effects):
         cli.echo(f"{'dry run: ' if cli.dry_run else ''}in total: {', '.join(totals)}")
+    if without_tracking:
+        cli.echo(f"warning: the customers get no tracking number for {', '.join(without_tracking)}; --file takes them")
     return code
 
 

@@ -10,12 +10,12 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.providers import Service
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.label_defaults import LabelDefaults
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
 from orderwright.infrastructure.gateways.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.provider import (
     MAX_CONNECTIONS,
     AdapterContext,

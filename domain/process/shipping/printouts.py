@@ -37,8 +37,9 @@ def is_printed(view: OrderView, number: int, document: Document) -> bool:
 
 def awaits_printing(view: OrderView, number: int, document: Document) -> bool:
     """Return whether the parcel has such a document, and its current version was not downloaded."""
-    has_document = document != "label" or _has_valid_label(view.fulfillments[number])
-    return has_document and not is_printed(view, number, document)
+    parcel = view.fulfillments[number]
+    has_document = {"label": _has_valid_label(parcel), "slip": True, "address": not parcel.is_numbered}
+    return has_document[document] and not is_printed(view, number, document)
 
 
 def is_on_paper(parcel: Fulfillment) -> bool:

@@ -27,6 +27,8 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 MAX_READY = 500
+DOCUMENTS: dict[str, Document] = {"labels": "label", "addresses": "address", "slips": "slip"}
+"""The document that each route prints."""
 _CHOICES = {
     "service": [str(service) for service in Service],
     "personalized": ["yes", "no"],
@@ -48,14 +50,13 @@ def index(context: RequestContext) -> Page:
     ready = list(runtime.queries.pick_list.waiting(warehouse=params.get("warehouse"), limit=MAX_READY, ready=True))
     skus = {sku for _, sku in totals} | {item[1] for entry in ready for item in entry.goods}
     wanted = _filter(context)
-    labels, slips = runtime.queries.pick_list_pages.counts(
-        replace(wanted, unprinted="label"), replace(wanted, unprinted="slip")
-    )
+    counts = runtime.queries.pick_list_pages.counts(*(replace(wanted, unprinted=name) for name in DOCUMENTS.values()))
     to_pull = runtime.queries.pick_list_pages.to_pull(warehouse=params.get("warehouse"))
     texts = [parcel.entry.change for parcel in page.parcels] + [parcel.contents for parcel in to_pull]
     data = {
         "to_pull": to_pull,
-        "unprinted": {"labels": labels, "slips": slips},
+        "unprinted": dict(zip(DOCUMENTS, counts, strict=True)),
+        "documents": DOCUMENTS,
         "page_size": PAGE_SIZE,
         "page": page,
         "parcels": [{**parcel_row(parcel.entry), "packing": parcel.packing} for parcel in page.parcels],
@@ -69,6 +70,7 @@ def index(context: RequestContext) -> Page:
         "warehouse": params.get("warehouse"),
         "warehouses": [configured.id for configured in runtime.settings.warehouses],
         "shows_texts": shows_texts(context),
+        "has_manual_labels": runtime.settings.carrier_service == "manual",
         "now": runtime.queries.now(),
     }
     return Page("warehouse.html", data)
@@ -79,7 +81,7 @@ def preview_shipping(context: RequestContext) -> ViewResult:
     if not (shipments := _selected(context)):
         return Redirect("Select the parcels to ship first.", "warehouse", list_parameters(context), is_warning=True)
     shipper = BatchShipper(handler=context.runtime.handler(), actor=context.user.actor, asks_packer=True)
-    return _shipping_page(context, shipper.plan(shipments), is_preview=True)
+    return shipping_page(context, shipper.plan(shipments), is_preview=True)
 
 
 def ship_parcels(context: RequestContext) -> ViewResult:
@@ -93,7 +95,7 @@ def ship_parcels(context: RequestContext) -> ViewResult:
             results.append(replace(plan, result=shipper.ship(plan)))
         except CommandRefused as error:
             results.append(PlannedShipment(plan.shipment, reason_text(error)))
-    page = _shipping_page(context, results, is_preview=False)
+    page = shipping_page(context, results, is_preview=False)
     if page.data["skipped"]:
         return page
     return Redirect(page.data["summary"], "warehouse", list_parameters(context))
@@ -153,12 +155,23 @@ def _filter(context: RequestContext) -> PickListFilter:
 
 
 def _selected(context: RequestContext) -> list[Shipment]:
-    parcels = dict.fromkeys(map(parse_parcel, context.request.form.getlist("parcel")))
-    check_batch_size(len(parcels))
-    return [Shipment(order_id=order_id, parcel=number) for order_id, number in parcels]
+    """Return the form's parcels. Those from a tracking file come with their tracking data, and have their own limit."""
+    form = context.request.form
+    shipments = [
+        Shipment(
+            order_id=order_id,
+            parcel=number,
+            tracking=form.get(f"tracking-{order_id}/{number}"),
+            carrier=form.get(f"carrier-{order_id}/{number}", ""),
+        )
+        for order_id, number in dict.fromkeys(map(parse_parcel, form.getlist("parcel")))
+    ]
+    check_batch_size(sum(shipment.tracking is None for shipment in shipments))
+    return shipments
 
 
-def _shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_preview: bool) -> Page:
+def shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_preview: bool) -> Page:
+    """Show the preview of a batch, or its result."""
     shipped = [plan for plan in plans if plan.result.status is not Status.NO_CHANGE]
     count, totals = format_count(len(shipped), "parcel"), describe_totals(plan.result.effect for plan in shipped)
     summary = f"Shipped {count}."

@@ -3,6 +3,7 @@
 from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
+    carrier_portal,
     custom_steps,
     customer_link,
     dead_letters,
@@ -41,6 +42,7 @@ ROUTES = (
     *shop_orders.ROUTES,
     *customer_link.ROUTES,
     *shipping.ROUTES,
+    *carrier_portal.ROUTES,
     *packing.ROUTES,
     *returns.ROUTES,
     *custom_steps.ROUTES,

@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from werkzeug import Response
 
@@ -10,7 +11,7 @@ from orderwright.application.commands.command import as_units
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping import commands
-from orderwright.application.shipping.batch_types import FILE_SUFFIXES, PrintBatch, Selection
+from orderwright.application.shipping.batch_types import CSV, FILE_SUFFIXES, XLSX, PrintBatch, Selection
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
 from orderwright.application.shipping.packing import (
     MarkCheckedCollected,
@@ -32,6 +33,9 @@ from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, 
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 _CUSTOMS_FIELD = re.compile(r"(?:hs|origin|price|value)-([0-9]{1,9})")
 _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
@@ -172,18 +176,22 @@ def _confirm(
     if not isinstance(page, Page) or isinstance(command, commands.ReportShortPick):
         return page
     view = context.order_view(command.order_id)
-    units = as_units(view, command.lines) if isinstance(command, commands.ShipParcel) else ()
-    return replace(page, data={**page.data, "payment": payment_on_delivery(view, command.parcel or 0, units)})
+    number = command.parcel or 0
+    data: dict[str, object] = {"payment": payment_on_delivery(view, number)}
+    if isinstance(command, commands.ShipParcel):
+        data["payment"] = payment_on_delivery(view, number, as_units(view, command.lines))
+        data["lacks_tracking"] = not (command.tracking or view.fulfillments[number].is_numbered)
+    return replace(page, data={**page.data, **data})
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
-    """Serve the `labels`, customs `forms` or `slips` of the selected parcels, or else of the pick list page."""
+    """Serve the `labels`, customs `forms`, `slips` or `addresses` of the selected parcels, or else of the pick list page."""
     if "unprinted" in context.request.args and kind != "forms":
         return _redirect_to_unprinted(kind, context)
     parcels = context.request.args.getlist("parcel") or [
         f"{entry.order_id}/{entry.parcel}"
         for entry, _, needs_label in pick_list.requested_page(context).parcels
-        if {"labels": needs_label, "forms": entry.paper_forms, "slips": True}[kind]
+        if {"labels": needs_label, "forms": entry.paper_forms, "slips": True, "addresses": needs_label}[kind]
     ]
     if not parcels:
         batch = PrintBatch(content=b"", media_type=HTML, parcels=(), skipped=(), has_more=False)
@@ -193,7 +201,7 @@ def print_batch(kind: str, context: RequestContext) -> ViewResult:
 
 def _redirect_to_unprinted(kind: str, context: RequestContext) -> Redirect:
     """Redirect to a URL that names the parcels, because a browser repeats the request to reload or save the file."""
-    page = pick_list.requested_page(context, unprinted="label" if kind == "labels" else "slip")
+    page = pick_list.requested_page(context, unprinted=pick_list.DOCUMENTS[kind])
     if not page.parcels:
         return Redirect(f"All {kind} are already printed.", "warehouse", pick_list.list_parameters(context))
     return Redirect("", kind, {"parcel": [f"{entry.order_id}/{entry.parcel}" for entry, _, _ in page.parcels]})
@@ -215,8 +223,15 @@ def print_parcel(kind: str, context: RequestContext, number: int, order_id: str)
 def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResult:
     """Serve the file. If parcels would be missing from it, list them and offer to print the others."""
     print_batches = context.print_batches()
-    build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
-    result = build(selection, actor=context.user.actor, all_or_nothing=True)
+    builders: dict[str, Callable[..., PrintBatch]] = {
+        "labels": print_batches.labels,
+        "forms": print_batches.forms,
+        "slips": print_batches.slips,
+        "addresses": partial(
+            print_batches.addresses, media_type=XLSX if context.query_param("format") == "xlsx" else CSV
+        ),
+    }
+    result = builders[kind](selection, actor=context.user.actor, all_or_nothing=True)
     if result.content:
         return file_response(kind, result.content, result.media_type)
     status = 200 if result.parcels else 409
@@ -227,7 +242,7 @@ def file_response(name: str, content: bytes, media_type: str) -> Response:
     """Serve a printable file."""
     # The dashboard's own policy would block embedded images and some browsers' PDF viewers.
     policy = CONTENT_SECURITY_POLICY if media_type == HTML else "default-src 'self'; style-src 'unsafe-inline'"
-    disposition = "attachment" if media_type == "application/zpl" else "inline"
+    disposition = "attachment" if media_type in {"application/zpl", CSV, XLSX} else "inline"
     headers = {
         "Content-Security-Policy": f"{policy}; frame-ancestors 'none'",
         "Content-Disposition": f"{disposition}; filename={name}{FILE_SUFFIXES[media_type]}",

@@ -279,6 +279,35 @@ def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(
     assert (shop.attention(), shop.client.get_stock("TEA").available) == ([], 99)
 
 
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual", "carrier_service": "manual"}])
+def test_staff_buy_labels_in_a_carriers_portal(shop):
+    [block] = Page("docs/how-to/shipping-labels.md").shell_blocks_under("Buy labels in a carrier's portal")
+    export, preview, ship = block.splitlines()
+
+    def buy_labels():
+        shop.run(export)
+        header, *rows = Path("addresses.csv").read_text(encoding="utf-8").splitlines()
+        lines = [f"{header},Tracking number", *(f"{row},0034{row[4:8]}" for row in rows)]
+        Path("tracking.csv").write_text("\n".join(lines) + "\n", encoding="utf-8")
+        return len(rows)
+
+    shop.submit("WEB-2001", customer_id="c-78")
+    assert buy_labels() == 1
+    shop.run(preview)
+    assert shop.order("WEB-2001").captured == 0
+    shop.submit("WEB-2002")
+    shop.run(ship)
+    [parcel] = shop.order("WEB-2001").parcels
+    assert (parcel.carrier, parcel.tracking, shop.order("WEB-2001").captured) == ("DHL", "00342001", 3500)
+    assert buy_labels() == 1
+    shop.submit("WEB-2003")
+    assert buy_labels() == 1, "the address of WEB-2002 is already exported"
+    shop.run("orders parcel WEB-2001 1 delivered")
+    shop.run("customers erase c-78 --reason request --yes")
+    code, _, error = shop.shell.call("parcels", "addresses", "WEB-2001")
+    assert (code, "the customer's data was erased" in error) == (3, True)
+
+
 def test_a_pickup_order_is_collected_or_cancelled(shop):
     for order_id, action, result in [
         ("WEB-2002", "parcels collected", ("closed", 3500)),

@@ -41,7 +41,7 @@ TESTED = {
         "system/docs/test_application_testing.py",
     ),
     "docs/how-to/returns.md": (3, "system/docs/test_back_office.py"),
-    "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
+    "docs/how-to/shipping-labels.md": (2, "system/docs/test_providers.py", "system/docs/test_back_office.py"),
     "docs/how-to/stock.md": (4, "system/docs/test_back_office.py"),
     "docs/how-to/stripe.md": (3, "system/docs/test_providers.py"),
     "docs/how-to/submit-orders.md": (

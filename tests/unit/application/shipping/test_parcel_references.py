@@ -1,0 +1,46 @@
+"""Test that a tracking file finds the parcel that the address export has named."""
+
+import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
+
+from orderwright.application.files.csv_export import csv_chunks
+from orderwright.application.files.text_files import MemoryFile
+from orderwright.application.shipping.shipment_csv import parcel_reference, read_shipments
+from orderwright.domain.errors import CommandRefused
+
+
+def read(content, orders=()):
+    shipments, _ = read_shipments(MemoryFile(content.encode()), is_order=lambda text: text in orders)
+    return [(shipment.order_id, shipment.parcel) for shipment in shipments]
+
+
+@given(st.text('0a=+-@;,/P#"ü', min_size=1, max_size=64), st.integers(1, 999))
+@example('="007"', 1)
+def test_an_exported_reference_is_read_back(order_id, number):
+    content = "".join(csv_chunks(["reference", "tracking"], [[parcel_reference(order_id, number), "1"]]))
+    assert read(content) == [(order_id, number)]
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("Sendungsreferenz;Sendungsnummer\nA/P2;1\n", ("A", 2)),
+        ('Reference,Tracking\n="A/P2",1\n', ("A", 2)),
+        ("Order Number,Tracking\nA/P2,1\n", ("A", 2)),
+        ("Order Number,Customer Reference,Tracking\n1001,A/P2,1\n", ("A", 2)),
+        ("Order Number,Reference,Tracking\nA,fragile,1\n", ("A", None)),
+        ("Reference,Tracking\n2026/1,1\n", ("2026/1", None)),
+    ],
+)
+def test_a_reference_is_found_in_the_column_that_the_portal_uses(content, expected):
+    assert read(content) == [expected]
+
+
+def test_an_order_id_that_looks_like_a_reference_is_never_guessed():
+    assert read("order,tracking\nA/P2,1\n", orders={"A/P2"}) == [("A/P2", None)]
+    assert read("order,parcel,tracking\nA/P2,1,1\n", orders={"A", "A/P2"}) == [("A/P2", 1)]
+    with pytest.raises(CommandRefused, match="is an order, and also parcel 2 of order A"):
+        read("order,tracking\nA/P2,1\n", orders={"A", "A/P2"})
+    with pytest.raises(CommandRefused, match="but the parcel column has 1"):
+        read("reference,parcel,tracking\nA/P2,1,1\n")
