@@ -32,7 +32,10 @@ from orderwright.domain.id_encoding import decode_id
 _SHOPIFY_DETAILS = re.compile(r"|handle|title|option\d(name|value)|sku|hscode|coo|barcode|binname|variant.*")
 _ODOO_QUANTITIES = {"quantity", "inventoriedquantity", "onhand", "onhandquantity", "quantityonhand"}
 _ODOO_PRODUCT = re.compile(r"\[(.+?)\]")  # the start of "[CUP-BLUE] Blue cup"
-_WOOCOMMERCE_TYPE = re.compile(r"(simple|variable|variation|grouped|external)(, ?(downloadable|virtual))*")
+_WOOCOMMERCE_TYPE = re.compile(
+    r"(simple|variable|variation|grouped|external|bundle|composite|(variable-)?subscription(_variation)?)"
+    r"(, ?(downloadable|virtual))*"
+)
 _SAMPLE_ROWS = 100
 
 
