@@ -253,7 +253,7 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M26", "a pending response counts as success", "flaky_refunds", "K10 K40"),
         Edit(
             "domain/process/steps/__init__.py",
-            "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
+            "return StepResult(again_after=delay, wait_reason=reason)",
             "return resolve_manually(view, job.key, True, response.reference, context)",
         ),
     ),
