@@ -34,6 +34,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.money_owed import is_left_to_connector
 from orderwright.domain.process.shipping.goods_checks import removal_times
 from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
 from orderwright.domain.text import join
@@ -230,6 +231,9 @@ def _order_result(
     if status is Status.APPLIED:
         other_orders = tuple(sorted(map(decode_id, fillable_orders)))
         effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
+        paid = context.linked.get(change.before.paid_order_id(), change.before)
+        if effect.owed and not effect.refunded and is_left_to_connector(paid):
+            effect = replace(effect, owed=None, refunded=effect.owed, refund_condition="through the shop")
     stored = [event for _, event in change.events]
     if not stored:  # nothing changed, so the notice compares the request with what earlier commands stored
         stored = [event for kind in command.records for event in context.recorded(kind)]

@@ -134,7 +134,7 @@ class Effect(_Summary):
     """The units cancelled, refunded, shipped, returned or reported missing."""
     refunded: Money | None = None
     refund_condition: str = ""
-    """When the refund will be sent, such as "if the dispute is won". Empty if it is sent immediately."""
+    """When or how the refund will be sent, such as "if the dispute is won". Empty if a worker sends it immediately."""
     released: Money | None = None
     """The authorized amount that is voided because of a cancellation."""
     reduced: Money | None = None

@@ -52,6 +52,8 @@ class TransactionalStore(EventStore, Protocol):
 
     def transaction(self) -> AbstractContextManager[StockTransaction]: ...
 
+    def latest_restore(self) -> Restore | None: ...
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Batch:

@@ -30,6 +30,7 @@ class ShopSettings(BaseModel):
     shipping_methods: dict[str, Literal["standard", "express", "pick-up"]] = Field(default_factory=dict)
     publish_stock: bool = False
     follow_stock: bool = False
+    send_refunds: bool = False
     safety_stock: Annotated[int, Field(ge=0, le=1_000_000)] = 0
     poll_s: Interval = 30.0
     stock_interval_s: Interval = 120.0

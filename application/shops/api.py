@@ -9,6 +9,9 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.order_conversion import ExportedOrder
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 
+WRITE_TIME = timedelta(minutes=5)
+"""How long the shop may still execute a request whose reply never came."""
+
 
 class ChangePage(NamedTuple):
     """The modification times of orders by their ID, and the shop's clock just before it listed them."""
@@ -64,6 +67,16 @@ class Refund:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RefundRequest:
+    """The order's request `number` to refund `amount`. Any part beyond `lines` and `shipping` is for the order's fees."""
+
+    number: int
+    amount: int
+    lines: Mapping[str, RefundLine]
+    shipping: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OrderSnapshot:
     """An order as the shop has it now. Amounts are in minor units of `currency`, in which the customer paid.
 
@@ -87,6 +100,9 @@ class OrderSnapshot:
     - `refunded_tax`: the tax that the shop states for `refunded`, or None if that is unknown.
     - `refunds`: the refunds, oldest first. `returned` has the shipped units that they name by line ID, unless
       `ShopLine.refunded` includes them.
+    - `refundable`: the most that `ShopApi.refund` can pay. It is 0 unless the settings and the payment method allow that.
+    - `last_request`: the number of the last refund request that the shop has stored. `paid_requests` are those that it
+      has paid. The other fields omit the refund of a request until it is paid.
     - `restocked`: the refunded units by line ID that staff have put back into the shop's stock. Unshipped units count
       only if `ShopLine.refunded` includes them.
     - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
@@ -121,6 +137,9 @@ class OrderSnapshot:
     refunded_tax: int | None = None
     pending_refunds: int = 0
     refunds: Sequence[Refund] = ()
+    refundable: int = 0
+    last_request: int = 0
+    paid_requests: Collection[int] = ()
     returned: Mapping[str, int] = field(default_factory=dict)
     restocked: Mapping[str, int] = field(default_factory=dict)
     reserved: Mapping[str, int] = field(default_factory=dict)
@@ -200,6 +219,12 @@ class ShopApi(Protocol):
 
     def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
         """Record a parcel in an order that was just read, so that `read` returns it as a shipment. Never repeat it."""
+
+    def refund(self, order: OrderSnapshot, request: RefundRequest) -> None:
+        """Store the request's number in an order that was just read, and then pay the refund without a restock.
+
+        Pay nothing if the order has changed. Never repeat it. Only `read` tells whether it was paid, also after an error.
+        """
 
     def complete(self, order: OrderSnapshot) -> None:
         """Mark an order as completed, unless it has changed since it was read."""

@@ -1,4 +1,4 @@
-"""Read the orders that are due, and write their parcels to the shop at most once.
+"""Read the orders that are due, and write their parcels and refunds to the shop at most once.
 
 No platform has an idempotency key for a parcel. A read therefore precedes each write, and the intent is stored first.
 After a crash or a lost reply, the connector looks for the parcel until the shop can no longer be executing the request.
@@ -16,7 +16,7 @@ from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.leases.manager import Lease
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
-from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops.api import WRITE_TIME, OrderSnapshot, ParcelReport
 from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.import_gate import ImportGate
@@ -27,11 +27,10 @@ from orderwright.domain import errors
 from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import split_quote
+from orderwright.domain.values import format_money
 
 log = structlog.get_logger()
 
-WRITE_TIME = timedelta(minutes=5)
-"""How long the shop may still execute a request whose reply never came."""
 LOOK_INTERVAL = timedelta(seconds=30)  # how often to look in the shop for the parcel of such a request
 MAX_READ_AGE_BEFORE_WRITE_S = 2.0
 FAILURES_BEFORE_PROBLEM = 3
@@ -72,10 +71,10 @@ class OrderQueue:
             read_at = time.monotonic()
             rows_before_read = {row.shop_order_id: row for row in group}
             outcomes = self.read(group, cursor)
-            self._save(lease, *(outcome for outcome in outcomes if not (outcome.report or outcome.complete)))
+            self._save(lease, *(outcome for outcome in outcomes if not outcome.has_write()))
             for outcome in outcomes:
                 yield from outcome.entries()
-                if outcome.report or outcome.complete:
+                if outcome.has_write():
                     is_fresh = time.monotonic() - read_at < MAX_READ_AGE_BEFORE_WRITE_S
                     to_write = outcome if is_fresh else replace(outcome, order=None)  # `_write` then reads it again
                     yield from self._write(to_write, rows_before_read[outcome.row.shop_order_id], lease)
@@ -110,12 +109,13 @@ class OrderQueue:
             self.follower.record(orders.values())
         return orders
 
-    def _reread(self, row: ShopOrderRow, *, written: int = 0, incident: str = "") -> Outcome:
+    def _reread(self, row: ShopOrderRow, *, written: int = 0, incident: str = "", may_refund: bool = False) -> Outcome:
         order = self._fetch([row.shop_order_id]).get(row.shop_order_id)
-        return self.counter.book(self.orders.update(row, order, written=written, incident=incident), order)
+        outcome = self.orders.update(row, order, written=written, incident=incident, may_refund=may_refund)
+        return self.counter.book(outcome, order)
 
     def _write(self, outcome: Outcome, row_before_read: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
-        """Report the order's parcels one by one, and then complete it.
+        """Report the order's parcels one by one, send its refund, and then complete it.
 
         A row's `writing` is the intent: the number of the parcel that is being reported. `_reread` clears it in
         `outcome.row` once the shop shows the parcel or `WRITE_TIME` has passed.
@@ -143,6 +143,7 @@ class OrderQueue:
                     raise
                 yield Entry(outcome.label, "report", describe_parcel(parcel))
                 outcome = self._reread(row_if_interrupted, written=parcel.number, incident=incident)
+            outcome = yield from self._refund(outcome, lease)
             outcome = yield from self._complete(outcome, lease)
         except _OUTAGES:
             self.store.save(self.name, [(row_if_interrupted, timedelta(0))], lease.guard)
@@ -160,6 +161,29 @@ class OrderQueue:
         notify = self.notifies and not parcel.is_pickup  # the customer already has the goods
         shown = replace(parcel, carrier=common_carrier_name(parcel.carrier), tracking_url=link)
         self.calls.api.report(order, shown, notify=notify)
+
+    def _refund(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
+        """Read the order again, which stores the intent. Only the read after the request tells whether it was paid."""
+        if not outcome.refund_due:
+            return outcome
+        outcome = self._reread(outcome.row, may_refund=True)
+        request = outcome.refund
+        if not (outcome.order and outcome.refund_due and request):
+            return outcome
+        amount = format_money(outcome.refund_due)
+        cause = "it does not list the refund as paid"
+        try:
+            self._send(partial(self.calls.api.refund, outcome.order, request), lease)
+        except (errors.Transient, errors.Poison) as error:
+            cause, _ = split_quote(str(error))
+        outcome = self._reread(outcome.row)
+        if outcome.order and request.number in outcome.order.paid_requests:
+            yield Entry(outcome.label, "refund", amount)
+        else:
+            detail = f"has not confirmed the refund of {amount}: {cause}"
+            self.orders.comment(outcome.label, f"The shop {self.name} {detail}")
+            yield Entry(outcome.label, "problem", f"the shop {detail}")
+        return outcome
 
     def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
         if not (outcome.order and outcome.complete):

@@ -12,8 +12,8 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import ReleaseOrder
-from orderwright.application.shops import details, lines, refunds, restored_orders, returns, shipments
-from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops import details, lines, refund_requests, refunds, restored_orders, returns, shipments
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport, RefundRequest
 from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
 from orderwright.domain.fulfillment import HandedOver
@@ -23,6 +23,7 @@ from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
+from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.shop_connection import (
     ADDRESS,
     DETAILS,
@@ -35,6 +36,7 @@ from orderwright.domain.process.core.shop_connection import (
     TOTAL,
     ShopOrderRead,
     ShopRefundRecorded,
+    ShopRefundRequested,
 )
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
@@ -53,7 +55,8 @@ class SyncResult(NamedTuple):
     `uncounted` holds, by SKU, the units that the shop's order has and Orderwright's has not. `is_other_order` means
     that the shop's ID now names another order, and `is_restored` that the cancelled order needs a successor.
     `is_left_open` means that nothing is left to ship or to repay, but only staff can end the shop's order.
-    `restocked_parcels` came back, and only have to be restocked.
+    `restocked_parcels` came back, and only have to be restocked. `refund_due` is the amount to refund through the
+    shop, and `refund` is its request if the command has stored that intent.
     """
 
     view: OrderView
@@ -65,6 +68,8 @@ class SyncResult(NamedTuple):
     is_restored: bool = False
     is_left_open: bool = False
     restocked_parcels: tuple[int, ...] = ()
+    refund_due: int = 0
+    refund: RefundRequest | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,12 +78,13 @@ class SyncShopOrder(OrderCommand):
 
     `written` is the number of a parcel whose report the shop has just confirmed. `incident` is a conflict to record.
     `successor` is the order that continues this cancelled one. `decide` appends each attempt's result to `results`.
+    With `may_refund`, it stores the intent to send a refund that is due. `restore` is the database's latest restore.
     """
 
     operation = "shop-sync"
     records = (
         *(CancellationRequested, EditRequested, ShippingAddressChanged, HandedOver),
-        *(HoldPlaced, HoldReleased, ShopRefundRecorded, ReturnRequested),
+        *(HoldPlaced, HoldReleased, ShopRefundRequested, ShopRefundRecorded, ReturnRequested),
     )
     reads_new_stock = True
     links_replacements = True
@@ -90,6 +96,8 @@ class SyncShopOrder(OrderCommand):
     trusts_restocks: bool = False
     written: int = 0
     incident: str = ""
+    may_refund: bool = False
+    restore: Restore | None = None
     successor: OrderView | None = field(default=None, repr=False)
     results: list[SyncResult] = field(default_factory=list)
 
@@ -155,6 +163,8 @@ class SyncShopOrder(OrderCommand):
         _end_irrelevant_differences(draft, order)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
+        refund_due = refund_requests.review_debt(draft, order, self.restore)
+        refund = refund_requests.record_request(draft, order, refund_due) if refund_due and self.may_refund else None
         has_work = bool(report) or draft.view.has_unshipped_goods()
         has_shipped_all = bool(draft.view.process.shop.reports) and not has_work
         is_completed = has_shipped_all and order.status == "completed"
@@ -181,6 +191,8 @@ class SyncShopOrder(OrderCommand):
             should_complete,
             uncounted=missing & Counter(order.reserved),  # the lower of the two counts for each SKU
             is_left_open=owes_nothing and (is_emptied or is_blocked),
+            refund_due=refund_due,
+            refund=refund,
             restocked_parcels=tuple(returns.restocked_parcels(draft, order)) if self.trusts_restocks else (),
         )
 

@@ -100,10 +100,18 @@ class ShopOrders:
             self._handler.execute(AddComment(order_id, note=text), actor=self._actor, dry_run=self._dry_run)
 
     def update(
-        self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0, incident: str = ""
+        self,
+        row: ShopOrderRow,
+        order: OrderSnapshot | None,
+        *,
+        written: int = 0,
+        incident: str = "",
+        may_refund: bool = False,
     ) -> Outcome:
-        """Bring an imported order in line with the shop."""
+        """Bring an imported order in line with the shop. With `may_refund`, the caller sends the outcome's `refund`."""
         command = replace(self._command(decode_id(row.order_id), order), written=written, incident=incident)
+        if may_refund:
+            command = replace(command, may_refund=True, restore=self._handler.store.latest_restore())
         self._handler.execute(command, actor=self._actor, dry_run=self._dry_run)
         result = command.results[-1]
         if order and result.is_other_order:
@@ -321,7 +329,9 @@ class ShopOrders:
         if order and shop.is_waiting_briefly():  # a later read finds that the wait lasts
             delay = min(self._recheck_delay(order), BRIEF_WAIT / 6)
         may_change_silently = order is not None and order.changes_silently and can_still_ship(result.view)
-        if may_change_silently or result.is_restored:  # a successor waits until the cancellation has finished
+        read = result.view.process.shop.last_read
+        awaits_refund = order is not None and read is not None and read.refund_status == "sent"
+        if may_change_silently or awaits_refund or result.is_restored:  # a successor waits for the cancellation
             delay = timedelta(seconds=self._settings.poll_s)
         row = replace(row, number=order.number if order else row.number)
         label = decode_id(row.order_id)
@@ -332,6 +342,8 @@ class ShopOrders:
             delay=delay,
             label=label,
             report=result.report,
+            refund_due=result.view.money(result.refund_due) if result.refund_due else None,
+            refund=result.refund,
             complete=result.complete,
         )
 

@@ -6,10 +6,11 @@ from datetime import timedelta
 from typing import Literal, NamedTuple
 
 from orderwright.application.ports.shop_store import ShopOrderRow
-from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport, RefundRequest
+from orderwright.domain.values import Money, format_money
 
 StockAction = Literal["first stock", "stock", "stock later", "stock kept"]
-Action = Literal["import", "update", "report", "complete", "skip", "older", "problem"] | StockAction
+Action = Literal["import", "update", "report", "refund", "complete", "skip", "older", "problem"] | StockAction
 
 
 class Entry(NamedTuple):
@@ -24,7 +25,8 @@ class Entry(NamedTuple):
 class Outcome:
     """The result of one read of an order. `delay` is the time until the next read, and `action` is None without news.
 
-    The next write to the shop's `order` is the parcel in `report`, or else, if `complete` is set, its completion.
+    The next write to the shop's `order` is the parcel in `report`, then a refund of `refund_due`, and then its
+    completion. `refund` is the request for that amount, once its intent is stored.
     """
 
     row: ShopOrderRow
@@ -34,13 +36,20 @@ class Outcome:
     action: Action | None = None
     detail: str = ""
     report: ParcelReport | None = None
+    refund_due: Money | None = None
+    refund: RefundRequest | None = None
     complete: bool = False
+
+    def has_write(self) -> bool:
+        return bool(self.report or self.refund_due or self.complete)
 
     def entries(self, *, with_writes: bool = False) -> Iterator[Entry]:
         if self.action:
             yield Entry(self.label, self.action, self.detail)
         if with_writes and self.report:
             yield Entry(self.label, "report", describe_parcel(self.report))
+        if with_writes and self.refund_due:
+            yield Entry(self.label, "refund", format_money(self.refund_due))
 
 
 def describe_parcel(parcel: ParcelReport) -> str:

@@ -85,8 +85,20 @@ def has_unexplained_pending_refund(draft: Draft) -> bool:
     return pending > 0 and pending > unsettled_debt(draft.view) + rounding_tolerance(draft.view)
 
 
+def total_debt(view: OrderView) -> int:
+    """Return all that the shop owes or has repaid, once the pending cancellation or edit has finished."""
+    edit = view.order.editing
+    if edit and not view.order.cancelling:
+        view = edits.as_edited(view, edit, edit.at)
+    order = view.order
+    pending = order.cancelling_units
+    if order.cancelling and order.is_ending():
+        pending = open_units(order, view.handed_over())
+    return outside_account(view, by_line(pending)).debt
+
+
 def unsettled_debt(view: OrderView) -> int:
-    return _debt(view) - view.process.settled.get("outside", 0)
+    return total_debt(view) - view.process.settled.get("outside", 0)
 
 
 def settle_debt(draft: Draft, amount: int, *, new_refund: int = 0) -> None:
@@ -158,7 +170,7 @@ def _may_repay_twice(draft: Draft, order: OrderSnapshot, new_refund: int) -> boo
 def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     """Record the debt that the shop has repaid or will never collect as settled."""
     view = draft.view
-    debt = _debt(view)
+    debt = total_debt(view)
     unsettled = unsettled_debt(view)
     reduction = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
     amount = _repaid_by_refunds(draft, order, new_refund)
@@ -166,7 +178,7 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
     if draft.new_read.is_unpaid and order.status in ENDED:
         amount = debt
     elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
-        cancelled_now = debt - _debt(draft.initial)  # less than `reduction` if an operator cancelled first
+        cancelled_now = debt - total_debt(draft.initial)  # less than `reduction` if an operator cancelled first
         amount = max(amount, reduction, cancelled_now)
     if amount and abs(unsettled - amount) <= rounding_tolerance(view):
         amount = unsettled
@@ -197,7 +209,7 @@ def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> i
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
     has_kept_only_downloads = view.order.is_ending() and not draft.shipped()
     if is_ended_in_shop or is_cancelled_here:  # no goods have shipped, so every refund counts toward the debt
-        return max(by_new_refund, min(refunded, _debt(view)) - draft.new_read.explained)
+        return max(by_new_refund, min(refunded, total_debt(view)) - draft.new_read.explained)
     if has_kept_only_downloads:  # an itemized refund may be for a download
         return max(by_new_refund, min(for_unknown_goods, unsettled_debt(view)))
     if _equals_open_debt(view, for_unknown_goods) and _was_cancelled_while_in_doubt(draft):
@@ -210,7 +222,7 @@ def _record_as_explained(draft: Draft, repaid: int) -> None:
     before = draft.new_read.explained
     explained = before + repaid
     if not _equals_open_debt(draft.view, repaid):
-        explained = max(before, min(explained, _debt(draft.view)))
+        explained = max(before, min(explained, total_debt(draft.view)))
     draft.update_read(explained=explained)
 
 
@@ -232,15 +244,3 @@ def _was_cancelled_while_in_doubt(draft: Draft) -> bool:
         elif isinstance(row.event, CancellationRequested):
             was_held = bool(holds & names)
     return was_held
-
-
-def _debt(view: OrderView) -> int:
-    """Return all that the shop owes or has repaid, once the pending cancellation or edit has finished."""
-    edit = view.order.editing
-    if edit and not view.order.cancelling:
-        view = edits.as_edited(view, edit, edit.at)
-    order = view.order
-    pending = order.cancelling_units
-    if order.cancelling and order.is_ending():
-        pending = open_units(order, view.handed_over())
-    return outside_account(view, by_line(pending)).debt

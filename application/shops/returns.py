@@ -71,16 +71,18 @@ def follow_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     restocked = _totals([place for place in places if place.item and _is_restocked(draft, place.item)])
     certain = taken_back - (draft.shipped() - _totals(places))
     quantities = (unmatched & (_newly_named(order, new_refund) | restocked)) | certain
-    available = undeducted_refunds(draft.view) - refunds_of_open_returns(draft)
+    available = unassigned_refunds(draft)
     total = 0
     for place, units in _distribute(quantities, places):
         total += _record_refund(draft, order, place, units, available - total)
     return total
 
 
-def refunds_of_open_returns(draft: Draft) -> int:
-    """Return the shop's refunds that will settle a return once its goods have arrived."""
-    return sum(item.shop_refund.amount.amount for _, item in _open_returns(draft) if item.shop_refund)
+def unassigned_refunds(draft: Draft) -> int:
+    """Return the shop's refunds that neither a debt nor a return accounts for."""
+    just_explained = draft.new_read.explained - draft.last_read.explained
+    for_returns = sum(item.shop_refund.amount.amount for _, item in _open_returns(draft) if item.shop_refund)
+    return undeducted_refunds(draft.view) - just_explained - for_returns
 
 
 def has_goods_with_customer(draft: Draft) -> bool:

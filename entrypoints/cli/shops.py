@@ -32,6 +32,7 @@ _TOTALS = {
     "import": "order(s) imported",
     "update": "order(s) updated",
     "report": "parcel(s) reported",
+    "refund": "refund(s) paid",
     "first stock": "product(s) taken from the shop",
     "stock": "stock figure(s) changed",
     "skip": "order(s) skipped",

@@ -147,6 +147,7 @@ from orderwright.domain.process.core.shop_connection import ShopEdit as ShopEdit
 from orderwright.domain.process.core.shop_connection import ShopLine as ShopLine
 from orderwright.domain.process.core.shop_connection import ShopOrderRead as ShopOrderRead
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded as ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ShopRefundRequested as ShopRefundRequested
 from orderwright.domain.returns import ClaimOpened as ClaimOpened
 from orderwright.domain.returns import ParcelProblem as ParcelProblem
 from orderwright.domain.returns import ReplacementLinked as ReplacementLinked

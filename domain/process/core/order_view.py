@@ -226,6 +226,7 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
         case (
             shops.ShopOrderRead()
             | shops.ShopRefundRecorded()
+            | shops.ShopRefundRequested()
             | shops.ParcelReported()
             | shops.ShopConflictDetected()
             | shops.ShopConflictResolved()

@@ -48,6 +48,14 @@ ShopStatus = Literal["open", "unpaid", "blocked", "ignored", "completed", "cance
 """
 
 
+RefundStatus = Literal["", "sent", "unconfirmed"]
+"""The status of the refunds that Orderwright has requested from the shop. It is empty if the shop has paid them all.
+
+- `sent`: the shop may still be executing the last request.
+- `unconfirmed`: the shop does not list a refund as paid, although the payment provider may have paid it.
+"""
+
+
 class ShopLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """A line of physical goods in the shop's order.
 
@@ -85,6 +93,9 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `successor`: the order that continues this cancelled one, because staff restored it in the shop.
     - `url`: the order's page in the shop's administration.
     - `is_paid_on_delivery`: the carrier collects the payment, and the shop assumes it once the order is completed.
+    - `sends_refunds`: the connector decides whether to pay any debt beyond `reviewed_debt` through the shop.
+    - `reviewed_debt`: the part of all that was ever owed which the connector has sent, or has left to staff.
+    - `refund_status`: empty, `sent` while the shop may be executing a refund, or `unconfirmed` if it confirmed none.
     """
 
     SCHEMA = 3
@@ -119,6 +130,9 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     number: str = ""
     agreed_lines: tuple[ShopLine, ...] = ()
     total_difference: int = 0
+    sends_refunds: bool = False
+    reviewed_debt: int = 0
+    refund_status: RefundStatus = ""
 
     def _summary(self) -> str:
         if self.successor:
@@ -141,6 +155,17 @@ class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 
     def _summary(self) -> str:
         return Text(self.amount, " refunded in the shop")
+
+
+class ShopRefundRequested(TimelineEvent, frozen=True, kw_only=True):
+    """The connector is about to ask the connected shop to refund `amount`. It never repeats the request `number`."""
+
+    number: int
+    amount: Money
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text("refund of ", self.amount, f" requested from the shop, as request {self.number}")
 
 
 class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
@@ -203,7 +228,14 @@ class ShopConflictResolved(TimelineEvent, frozen=True, kw_only=True):
         return f"conflict {self.number} with the shop has ended"
 
 
-ShopEvent = ShopOrderRead | ShopRefundRecorded | ParcelReported | ShopConflictDetected | ShopConflictResolved
+ShopEvent = (
+    ShopOrderRead
+    | ShopRefundRecorded
+    | ShopRefundRequested
+    | ParcelReported
+    | ShopConflictDetected
+    | ShopConflictResolved
+)
 
 
 class ShopConnection(Struct, frozen=True, kw_only=True):
@@ -213,6 +245,7 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
     refunded: int = 0  # the total of the shop's refunds
     itemized: int = 0  # the part of that total which names lines or shipping
     refunds: tuple[ShopRefundRecorded, ...] = ()
+    refund_requests: tuple[ShopRefundRequested, ...] = ()
     reports: tuple[ParcelReported, ...] = ()
     conflicts: tuple[ShopConflictDetected, ...] = ()
     resolved: frozenset[int] = frozenset()  # the numbers of conflicts, counted from 1
@@ -253,6 +286,8 @@ def evolve(shop: ShopConnection, event: ShopEvent) -> ShopConnection:
                 itemized=shop.itemized + event.itemized,
                 refunds=(*shop.refunds, event),
             )
+        case ShopRefundRequested():
+            return replace(shop, refund_requests=(*shop.refund_requests, event))
         case ParcelReported():
             return replace(shop, reports=(*shop.reports, event))
         case ShopConflictDetected():

@@ -9,20 +9,23 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment import failed_refunds
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import MISSING
-from orderwright.domain.process.payments.balance import balance, refund_limit
+from orderwright.domain.process.core.shop_connection import MISSING, ORDER_MISSING
+from orderwright.domain.process.payments.balance import balance, outside_account, refund_limit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
+from orderwright.domain.process.payments.owed_goods import owed_goods
 from orderwright.domain.process.payments.repeated_refunds import awaits_decision, is_repeated_at_provider
-from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
+from orderwright.domain.process.shops.changes import can_still_ship, link_to_shop, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.text import Text
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, Units
 
 
 def money_owed(view: OrderView) -> list[Item]:
@@ -41,7 +44,9 @@ def money_owed(view: OrderView) -> list[Item]:
 
     read = view.process.shop.last_read
     outside = money.owed_outside - (read.pending_refunds if read else 0)  # the shop is already paying these
-    if outside > 0:
+    if outside > 0 and is_left_to_connector(view):
+        items.append(_refunding_item(view, outside))
+    elif outside > 0:
         names = " / ".join(part.by for part in view.placed.settled if part.by != "elsewhere")
         ways = [f"by {names}"] if names else []
         if any(part.by == "elsewhere" for part in view.placed.settled):
@@ -52,7 +57,34 @@ def money_owed(view: OrderView) -> list[Item]:
     return items
 
 
-def _outside_advice(view: OrderView) -> str:
+def is_left_to_connector(view: OrderView) -> bool:
+    """Return whether the connector is paying the open debt through the shop, or has yet to decide whether it will."""
+    shop = view.process.shop
+    read = shop.last_read
+    if read is None or any(conflict.description == ORDER_MISSING for conflict in shop.conflicts):
+        return False
+    account = outside_account(view)
+    return read.refund_status == "sent" or (read.sends_refunds and account.settled >= read.reviewed_debt)
+
+
+def _refunding_item(view: OrderView, owed: int) -> Item:
+    """Describe a refund that needs no person. The list omits an item with this key until it is ten minutes old."""
+    amount = view.money(owed)
+    key = f"shop-refunding-{outside_account(view).debt}"
+    settle = Action(ActionName.SETTLE, view.order_id, item=key, when=Condition.REFUND_WAS_PAID)
+    return Item(
+        kind=Kind.MONEY_OWED,
+        key=key,
+        tag=Text(amount, " being refunded"),
+        problem=Text(amount, " is being refunded through the shop"),
+        action="Do not pay it yourself. If this lasts, ask an administrator to check the connection to the shop.",
+        actions=(Action(ActionName.SHOW_ORDER, view.order_id), settle),
+        amount=amount,
+        debt="outside",
+    )
+
+
+def _outside_advice(view: OrderView) -> str:  # noqa: PLR0911 - one case per state
     """Return how to pay back money that was not paid through the gateway. A shop may have refunded some of it."""
     shop = view.process.shop
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
@@ -63,6 +95,16 @@ def _outside_advice(view: OrderView) -> str:
         return "Refund or credit it there, then record it as settled."
     if shop.unresolved(MISSING):
         return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
+    link, _ = link_to_shop(view)
+    if shop.last_read.refund_status == "unconfirmed":
+        return Text(
+            "The shop did not confirm a refund that Orderwright requested, but the payment provider may have paid it, "
+            "so check that first. In the shop",
+            link,
+            ", delete any unpaid refund with the reason Orderwright. Record what the provider has paid as a manual "
+            "refund, and refund only the rest. ",
+            _goods_advice(view),
+        )
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
     refunded = Text(view.money(shop.refunded))
@@ -71,10 +113,13 @@ def _outside_advice(view: OrderView) -> str:
     # Some shops refund only up to their current total, so staff must repay a reduction of that total another way.
     unrefundable = shop.last_read.unrefundable - repaid_outside_shop
     advice: str = Text(
-        "Refund it in the shop, which has refunded ",
+        "Refund it in the shop",
+        link,
+        ", which has refunded ",
         refunded,
-        " so far, and enter the quantities of the goods that it still lists. If you pay another way, "
-        "record it as settled.",
+        " so far. ",
+        _goods_advice(view),
+        " If you pay another way, record it as settled.",
     )
     if any(conflict.is_shipped for conflict in shop.conflicts):
         advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
@@ -96,6 +141,16 @@ def _outside_advice(view: OrderView) -> str:
     return Text("First resolve the order's conflict with the shop. ", advice) if open_conflicts(view) else advice
 
 
+def _goods_advice(view: OrderView) -> str:
+    goods = owed_goods(view)
+    if not goods.units:
+        return "Enter the quantities of any goods that it is for."
+    lines = [line for line in view.placed.lines if goods.units[line.number]]
+    units = [Units(line=line.number, sku=line.sku, quantity=goods.units[line.number]) for line in lines]
+    named = format_units(as_ordered(view.placed.bundles, units))
+    return Text("It is for ", named, " and the shipping" if goods.shipping else "", "; enter those quantities.")
+
+
 def _refunds_may_be_unrecorded(view: OrderView) -> bool:
     """Return whether the connector postpones the shop's refunds, because the order's lines are not final."""
     read = view.process.shop.last_read
@@ -110,8 +165,10 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
     key = f"{debt}-{owed + view.process.settled.get(debt, 0)}"
     # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     if debt == "outside":
+        shop = view.process.shop
+        is_unconfirmed = shop.last_read and shop.last_read.refund_status
         is_certain = not (
-            view.process.shop_changes or view.process.shop.unresolved() or _refunds_may_be_unrecorded(view)
+            view.process.shop_changes or shop.unresolved() or is_unconfirmed or _refunds_may_be_unrecorded(view)
         )
     else:
         is_certain = debt == "overpayment" or not view.payment.taken_back()  # the total of the lost disputes
@@ -119,6 +176,8 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
     actions: tuple[Action, ...] = (settle,)
     if debt == "overpayment" and amount.amount <= refund_limit(view):
         actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
+    if debt == "outside":
+        actions += link_to_shop(view)[1]
     wait = wait_for_payment(view)
     if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
         advice, actions = wait

@@ -66,5 +66,6 @@ def _settle(view: OrderView, paid: OrderView, refund: ReturnRefundedInShop, note
         at=now,
     )
     repayment = MoneyOwedSettled(debt="outside", amount=paid.money(approved), by=refund.by, note="", at=now)
-    new_read = replace(read, explained=read.explained + min(explained, available), at=now)
+    reviewed = read.reviewed_debt + approved if read.sends_refunds else 0
+    new_read = replace(read, explained=read.explained + min(explained, available), reviewed_debt=reviewed, at=now)
     return (*settle(view, paid, refund.number, terms), (process_stream(paid.order_id), (repayment, new_read)))

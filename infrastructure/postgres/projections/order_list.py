@@ -24,7 +24,8 @@ RECENT_SCAN_LIMIT = 10_000
 
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}
 _LIVE_ITEMS = {
-    name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus", "needed_transfers")
+    name: SQL(load("attention")[name].decode())
+    for name in ("order_items", "job_items", "unknown_skus", "needed_transfers")
 }
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
@@ -90,7 +91,10 @@ def _parameters(connection: Connection, criteria: OrderFilter, before: int | Non
 
 def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Sequence[Composed]]:
     if is_stuck:
-        yield _subquery("with_order_items", filters), _subquery("with_live_items", filters, **_LIVE_ITEMS)
+        yield (
+            _subquery("with_order_items", filters, **_LIVE_ITEMS),
+            _subquery("with_live_items", filters, **_LIVE_ITEMS),
+        )
     elif narrowest := next((name for name in ("order_ids", "customers") if name in filters), None):
         yield (_subquery("few", filters.keys() - {narrowest}, narrow=_CONDITIONS[narrowest]),)
     elif "sku" in filters:

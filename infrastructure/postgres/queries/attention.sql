@@ -114,10 +114,15 @@ FROM stock_deliveries_v1 d
 WHERE d.expected_on < %(today)s OR (d.expected_on IS NULL AND d.announced_at < %(sent_before)s)
 GROUP BY d.delivery
 
+-- name: order_items
+-- A refund through a connected shop needs a person only if the connector has not finished it in time.
+SELECT a.* FROM attention_items_v1 a
+WHERE NOT (starts_with(a.key, 'shop-refunding-') AND a.since > (SELECT clock_timestamp()) - interval '10 min')
+
 -- name: page
 (SELECT i.kind, i.order_id, i.key, i.since, i.problem, i.action, i.command, i.amount, i.currency, NULL::bigint,
     '', '', i.actions, i.parts
-FROM attention_items_v1 i {one_page})
+FROM ({order_items}) AS i {one_page})
 UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter, i.step, i.subject, '[]', NULL
 FROM ({job_items}) AS i {one_page})
@@ -140,7 +145,7 @@ ORDER BY i.since DESC, i.order_id DESC, i.key COLLATE "C" DESC LIMIT %(limit)s
 
 -- name: counts
 SELECT i.kind, count(*)
-FROM (SELECT kind FROM attention_items_v1 UNION ALL SELECT r.kind FROM ({count_requests}) AS r
+FROM (SELECT o.kind FROM ({order_items}) AS o UNION ALL SELECT r.kind FROM ({count_requests}) AS r
     UNION ALL SELECT u.kind FROM ({unknown_skus}) AS u) AS i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({job_items}) AS i GROUP BY i.kind

@@ -12,7 +12,7 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
     s.paid, s.returned, s.payment_phase, s.is_payment_routine,
     ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, ''),
             i.parts ->> 'tag']
-        FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
+        FROM ({order_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
         || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject, NULL]
             FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
         || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM unknown_skus)
@@ -84,7 +84,7 @@ ORDER BY one.placed_position DESC LIMIT %(limit)s)
 
 -- The sources of the needs-attention list; see attention.sql.
 -- name: with_order_items
-(SELECT DISTINCT i.placed_position FROM attention_items_v1 i
+(SELECT DISTINCT i.placed_position FROM ({order_items}) AS i
 WHERE i.placed_position < coalesce(%(before)s, 9223372036854775807)
   AND (SELECT true FROM order_summary_v1 s WHERE s.placed_position = i.placed_position AND {conditions})
 ORDER BY i.placed_position DESC LIMIT %(limit)s)

@@ -9,7 +9,14 @@ from typing import cast
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.shopify_graphql import numeric_id
-from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
+from orderwright.application.shops.api import (
+    ChangePage,
+    OrderSnapshot,
+    ParcelReport,
+    Product,
+    RefundRequest,
+    StockResult,
+)
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison
 from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.shops.platform import ShopContext
@@ -150,6 +157,10 @@ class ShopifyApi:
                 self._fulfill(virtual, {}, notify=False)
         tracking = {"number": parcel.tracking, "company": parcel.carrier, "url": parcel.tracking_url}
         self._fulfill(in_parcel, tracking, notify=notify)
+
+    def refund(self, order: OrderSnapshot, request: RefundRequest) -> None:
+        """Refuse, because Orderwright moves no money in Shopify. No order that `read` returns is `refundable`."""
+        raise Poison(f"refund {request.number} of order {order.id} must be made in Shopify")
 
     def complete(self, order: OrderSnapshot) -> None:
         """Do nothing, because Shopify completes an order with its last fulfillment."""

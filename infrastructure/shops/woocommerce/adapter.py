@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import cast
@@ -10,7 +11,14 @@ from typing import cast
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
-from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
+from orderwright.application.shops.api import (
+    ChangePage,
+    OrderSnapshot,
+    ParcelReport,
+    Product,
+    RefundRequest,
+    StockResult,
+)
 from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.shops.platform import ShopContext
@@ -18,6 +26,7 @@ from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Produc
 from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
 from orderwright.infrastructure.shops.woocommerce.checks import check_shop
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
+from orderwright.infrastructure.shops.woocommerce.refunds import LAST_REQUEST, PaymentMethods, request_body
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data, note_text
 from orderwright.infrastructure.shops.woocommerce.snapshots import FIELDS, META_KEYS, REPORTED, SUMMARY_FIELDS, snapshot
 
@@ -32,6 +41,7 @@ class WooCommerceApi:
         self._settings = context.settings
         self._client = Client(context)
         self._catalog = Catalog(self._client)
+        self._methods = PaymentMethods(self._client)
 
     def changes(self, since: datetime) -> Iterator[ChangePage]:
         return changed_orders(self._client, since)
@@ -56,7 +66,9 @@ class WooCommerceApi:
             for each in wanted
             if each in orders
         }
-        for found in snapshots.values():
+        for each, found in snapshots.items():
+            if not (self._settings.send_refunds and self._methods.can_refund(orders[each].get("payment_method"))):
+                snapshots[each] = replace(found, refundable=0)
             with suppress(CommandRefused):
                 found.exported.details()  # fetches the names of states now, so that no command waits for the shop
         return snapshots
@@ -75,6 +87,19 @@ class WooCommerceApi:
         has_news = bool(parcel.tracking) or not parcel.is_last
         note = {"note": note_text(parcel), "customer_note": notify and has_news}
         self._client.post(f"{path}/notes", note)
+
+    def refund(self, order: OrderSnapshot, request: RefundRequest) -> None:
+        """WooCommerce has no conditional refund. The reply to the first write shows any that staff have made since."""
+        source = _source(order)
+        path = f"/orders/{order.id}"
+        body = request_body(source, order.currency, request)
+        number = {"key": LAST_REQUEST, "value": str(request.number)}
+        current = JsonObject(self._client.post(path, {"meta_data": [number]}, include_meta=META_KEYS, _fields=FIELDS))
+        if meta_data(current).text(LAST_REQUEST) != number["value"]:
+            raise Poison(f"the shop did not store the order's meta key {LAST_REQUEST}, so the refund was not sent")
+        if _essentials(current) != _essentials(source):
+            raise Poison("the order changed in the shop a moment before, so the refund was not sent")
+        self._client.post(f"{path}/refunds", body, _fields="id")
 
     def complete(self, order: OrderSnapshot) -> None:
         """Complete an open order, and undo that if its status changed just before.
@@ -158,7 +183,7 @@ class WooCommerceApi:
         path = f"/orders/{order}/{name}"
         try:
             if name == "refunds":
-                fields = "id,date_created_gmt,amount,line_items,shipping_lines,fee_lines"
+                fields = "id,date_created_gmt,amount,reason,refunded_payment,line_items,shipping_lines,fee_lines"
                 items = list(self._client.all(path, _fields=fields))
             else:  # these lists have no pages
                 items = sorted(self._client.page(path).items, key=lambda item: item["id"])

@@ -6,6 +6,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused
+from orderwright.infrastructure.shops.woocommerce.refunds import refunding_methods
 
 Problem = tuple[str, str] | None
 """What is wrong, and how to fix it."""
@@ -21,6 +22,8 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
     ]
     if settings.publish_stock:
         checks.append(("stock management", _stock, "the shop manages stock"))
+    if settings.send_refunds:
+        checks.append(("refunds", _refunds, "a payment method of the shop can refund"))
     if settings.webhook_secret:
         checks.append(("webhooks", _webhooks, "the shop's order webhooks are active"))
     for name, check, success in checks:
@@ -31,7 +34,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         if not problem:
             yield Finding.ok(name, success)
             continue
-        is_minor = name in {"order storage", "emails", "webhooks"}
+        is_minor = name in {"order storage", "emails", "refunds", "webhooks"}
         yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])
         if name == "connection":
             return
@@ -80,6 +83,12 @@ def _stock(client: Client, _settings: ShopSettings) -> Problem:
     if _is_on(client, "products/woocommerce_manage_stock"):
         return None
     return "stock management is off", "turn on Manage stock under WooCommerce > Settings > Products > Inventory"
+
+
+def _refunds(client: Client, _settings: ShopSettings) -> Problem:
+    if refunding_methods(client):
+        return None
+    return "no payment method of the shop can refund", "repay customers yourself, and remove send_refunds"
 
 
 def _webhooks(client: Client, _settings: ShopSettings) -> Problem:

@@ -18,11 +18,12 @@ from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.woocommerce import shipments
 from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Kind, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.client import NoRoute, Resource
+from orderwright.infrastructure.shops.woocommerce.refunds import LAST_REQUEST, request_number
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
 
 REPORTED = "_orderwright_notes"
 """The meta key of orders whose notes may report parcels. It saves a request for the notes of every other order."""
-META_KEYS = f"{REPORTED},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_items"
+META_KEYS = f"{REPORTED},{LAST_REQUEST},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_items"
 SUMMARY_FIELDS = (
     "id,number,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
 )
@@ -212,7 +213,13 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
             "the order is larger than 1 MiB, or the shop does not list its lines; split it in the shop"
         )
     currency, units = parse_currency(order.text("currency")), Counter[str]()
-    refunds = related("refunds") if order.array("refunds") else []
+    listed = related("refunds") if order.array("refunds") else []
+    # The shop lists a refund before it calls the payment provider, and keeps it if PHP ends during that call.
+    refunds = [
+        refund for refund in listed if not request_number(refund) or refund.values.get("refunded_payment") is True
+    ]
+    order_meta = meta_data(order)
+    stored_request = order_meta.quantity(LAST_REQUEST) if order_meta.has(LAST_REQUEST) else 0
     for item in [item for refund in refunds for item in refund.children("line_items")]:
         units[meta_data(item).text("_refunded_item_id")] += _refunded_units(item)
     restocked = {}
@@ -225,6 +232,9 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
         "itemized": sum(_itemized(refund, order, kinds) for refund in refunds),
         "refunded_tax": sum(_refunded_tax(refund, currency) for refund in refunds),
         "refunds": [_refund(refund, currency) for refund in refunds],
+        "refundable": order.amount("total", currency) - sum(refund.amount("amount", currency) for refund in listed),
+        "last_request": max([stored_request, *map(request_number, listed)]),
+        "paid_requests": {request_number(refund) for refund in refunds} - {0},
         "restocked": restocked,
         "lines": [
             ShopLine(

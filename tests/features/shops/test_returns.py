@@ -230,3 +230,13 @@ def test_the_cancellation_in_the_shop_restocks_a_refused_parcel_if_restocks_are_
     shop.follow_advice(in_transit, true={"goods_are_back"})
     shop.settle()
     assert (shop.problems(), shop.fake.available("TEA"), shop.emails()) == ([], 20, [])
+
+
+def test_money_that_repays_another_debt_settles_no_return(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = delivered(shop, {"CUP": 1, "TEA": 2})
+    shop.execute(c.RefundOrder, order, lines={2: 2})
+    shop.execute(c.CreateReturn, order, lines={1: 1})
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    assert shop.view(order).returns.by_number[1].shop_refund is None

@@ -554,6 +554,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
         if event.type in {
             "ShopOrderRead",
             "ShopRefundRecorded",
+            "ShopRefundRequested",
             "ParcelReported",
             "ShopConflictDetected",
             "ShopConflictResolved",

@@ -12,6 +12,8 @@ from typing import Literal
 
 Fault = Literal["", "refuse", "drop_request", "drop_reply", "delay"]
 """`refuse` responds with 503. `delay` closes the connection, and executes the request in `finish_delayed`."""
+NO_REPLY = 0
+"""In place of a status, it closes the connection."""
 
 
 class NotPossible(Exception):
@@ -217,7 +219,7 @@ def _handler(shop: FakeShop) -> type[BaseHTTPRequestHandler]:
                     shop._delayed.append(request)
                 executes = fault in {"", "drop_reply"}
                 status, headers, reply = shop.respond(request) if executes else (503, {}, b"<h1>Unavailable</h1>")
-            if fault not in {"", "refuse"}:
+            if fault not in {"", "refuse"} or status == NO_REPLY:
                 self.close_connection = True
                 return
             self.send_response_only(status)

@@ -6,13 +6,15 @@ import re
 import ssl
 from base64 import b64encode
 from collections import defaultdict
+from contextlib import suppress
 from datetime import datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from itertools import count
 from pathlib import Path
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
-from tests.kit.servers.fake_shop import FakeShop, NotPossible, Reply, Request
+from tests.kit.servers.fake_shop import NO_REPLY, FakeShop, NotPossible, Reply, Request
 
 RECORDINGS = {
     path.stem: json.loads(path.read_text())
@@ -26,16 +28,26 @@ WEIGHT_UNIT = "products/woocommerce_weight_unit"
 
 _OFFSET = timedelta(hours=1)  # of the shop's time zone
 _ENDED = {"cancelled", "refunded", "trash"}
+_REFUNDABLE = ("processing", "on-hold", "completed", "cancelled")
 _SHIPPING, _SHIPPING_TAX = 412, 78
+_METHODS = {"bacs": ["products"], "cheque": ["products"], "cod": ["products"], "stripe": ["products", "refunds"]}
+_NO_REFUND = "woocommerce_rest_cannot_create_order_refund"
+GATEWAY_OUTCOMES = ("pays", "refuses", "pays_with_error", "pays_late", "refuses_late", "php_ends", "pays_and_php_ends")
+"""What can happen to a refund. A late outcome follows in `finish_delayed`, after the client has given up."""
 
 
 class ApiError(Exception):
     def __init__(self, status, code):
         self.status, self.body = status, {"code": code, "message": "Refused.", "data": {"status": status}}
+        if code == _NO_REFUND:
+            self.body["data"] = status
 
 
 class FakeWooCommerce(FakeShop):
     """`orders` and `products` hold the resources by their numeric ID, and `options` the shop's settings.
+
+    `gateway` chooses the outcome of each refund through the API. `ledger` has the cents that the payment provider has
+    paid back by order, also those of which the shop knows nothing. `refund_requests` has the bodies of those requests.
 
     As in a new shop, both emails are on. For `emails = "orderwright"`, set `options[COMPLETED_EMAIL] = "no"`.
     """
@@ -54,6 +66,8 @@ class FakeWooCommerce(FakeShop):
         self.orders, self.products = {}, {}
         self.notes, self.refunds, self.fulfillments = defaultdict(list), defaultdict(list), defaultdict(list)
         self._ids, self._skus, self._prices, self._emails = count(11), {}, {}, defaultdict(int)
+        self.gateway = lambda: "pays"
+        self.ledger, self.refund_requests, self._gateway_calls = defaultdict(list), [], []
         self._line_skus, self._before_trash = {}, {}
 
     def settings(self):
@@ -229,17 +243,19 @@ class FakeWooCommerce(FakeShop):
             found["shipping_lines"] = [found["shipping_lines"][0] | {"method_title": title}]
             self._save(found)
 
-    def refund(self, order, units=None, *, amount=0, restock=True, with_quantities=True, fee=0, shipping=False):
+    def refund(
+        self, order, units=None, *, amount=0, restock=True, with_quantities=True, fee=0, shipping=False, manually=False
+    ):
         """Without `with_quantities`, staff type each line's amount and leave its quantity empty.
 
-        `fee` is withheld from each line's amount.
+        `fee` is withheld from each line's amount. A refund that staff make `manually` moves no money.
         """
         with self.lock:
-            found, template = self._order(order, "processing", "on-hold", "completed"), RECORDINGS["refund-partial"]
+            found, template = self._order(order, *_REFUNDABLE), RECORDINGS["refund-partial"]
             lines = [(self._find_line(found, sku), sku, quantity) for sku, quantity in (units or {}).items()]
             amount = sum(self._prices[self._skus[sku]] * quantity - fee for _, sku, quantity in lines) or amount
             amount += (_SHIPPING + _SHIPPING_TAX) * shipping
-            left = _cents(found["total"]) + sum(_cents(refund["total"]) for refund in found["refunds"])
+            left = _left_to_refund(found)
             if not (found["date_paid"] and 0 < amount <= left) or any(
                 not line or quantity > line["quantity"] - self._refunded(found, line) for line, _, quantity in lines
             ):
@@ -249,10 +265,8 @@ class FakeWooCommerce(FakeShop):
                 totals = {"total": _decimal(-_SHIPPING), "total_tax": _decimal(-_SHIPPING_TAX)}
                 refund["shipping_lines"] = [found["shipping_lines"][0] | totals]
             for line, sku, quantity in lines:
-                if restock and with_quantities and _reduced(line):
-                    self._reduce_to(line, max(_reduced(line) - quantity, 0))
-                    restocked = _count(line, "_restock_refunded_items") + quantity
-                    _set_meta(line, "_restock_refunded_items", str(restocked))
+                if restock and with_quantities:
+                    self._restock(line, quantity)
                 meta = [_meta("_refunded_item_id", str(line["id"]))]
                 amounts = _amounts(fee - self._prices[self._skus[sku]] * quantity)
                 named = -quantity if with_quantities else 0
@@ -260,6 +274,8 @@ class FakeWooCommerce(FakeShop):
                     line | amounts | {"id": next(self._ids), "quantity": named, "meta_data": meta}
                 )
             self._add_refund(found, refund)
+            if not manually:
+                self.ledger[found["id"]].append(amount)
             self._set_status(found, "refunded" if amount == left else found["status"])
 
     def delete_refund(self, order):
@@ -269,6 +285,20 @@ class FakeWooCommerce(FakeShop):
             if not found["refunds"]:
                 raise NotPossible("the order has no refund")
             del self.refunds[found["id"]][-1], found["refunds"][0]
+
+    def delete_unpaid_refunds(self, order):
+        """Delete the refunds through the API that the payment provider has not confirmed."""
+        with self.lock:
+            for refund in list(self.refunds[int(order)]):
+                if refund["reason"].startswith("Orderwright") and not refund["refunded_payment"]:
+                    self._remove_refund(self.orders[int(order)], refund)
+
+    def finish_delayed(self):
+        with self.lock:
+            super().finish_delayed()
+            while self._gateway_calls:
+                with suppress(ApiError):
+                    self._gateway_calls.pop(0)()
 
     def restore(self, order):
         """Take the order out of the trash, or set a cancelled order to Processing again."""
@@ -350,8 +380,14 @@ class FakeWooCommerce(FakeShop):
                 result = self._write(method, path, json.loads(request.body or "{}"))
         except ApiError as error:
             return error.status, headers, json.dumps(error.body).encode()
+        if isinstance(result, int):  # the status of a reply without a body
+            return result, {}, b""
         result = [_select(item, query) for item in result] if isinstance(result, list) else _select(result, query)
-        return 201 if method == "POST" and path[-1] == "notes" else 200, headers, json.dumps(result).encode()
+        return (
+            201 if method == "POST" and path[-1] in {"notes", "refunds"} else 200,
+            headers,
+            json.dumps(result).encode(),
+        )
 
     def _authenticate(self, request, path, query):
         """Accept Basic authentication and keys in the query only with TLS."""
@@ -394,11 +430,13 @@ class FakeWooCommerce(FakeShop):
                 return self.zone_methods
             case ["data", "countries", "JP"]:
                 return {"code": "JP", "name": "Japan", "states": [{"code": "JP13", "name": "Tokyo"}]}
+            case ["payment_gateways"]:
+                return [{"id": name, "method_supports": supports} for name, supports in _METHODS.items()]
             case ["webhooks"]:
                 return _page(self.hooks, query, headers)
         raise ApiError(404, "rest_no_route")
 
-    def _write(self, method, path, body):
+    def _write(self, method, path, body):  # noqa: PLR0911 - one case per route
         match path:
             case ["orders", "batch"]:
                 return _batch(body, self._update_order)
@@ -413,11 +451,57 @@ class FakeWooCommerce(FakeShop):
                 self.notes[self._existing(order, 404)["id"]].append(note)
                 self._emails[order] += note["customer_note"] and self.options[NOTE_EMAIL] == "yes"
                 return note
+            case ["orders", int(order), "refunds"]:
+                return self._create_refund(self._existing(order, 404), body)
             case ["products", "batch"]:
                 return _batch(body, lambda change: self._update_product(0, change))
             case ["products", int(parent), "variations", "batch"]:
                 return _batch(body, lambda change: self._update_product(parent, change))
         raise ApiError(404, "rest_no_route")
+
+    def _create_refund(self, order, body):
+        """Store the refund and call the gateway. Like the real endpoint, recognize no repetition and check no quantity."""
+        self.refund_requests.append(body)
+        lines = {line["id"]: line for line in order["line_items"] + order["shipping_lines"] + order["fee_lines"]}
+        refund = RECORDINGS["refund-partial"] | {
+            "id": next(self._ids),
+            "reason": body.get("reason", ""),
+            "meta_data": [],
+        }
+        refund |= {"line_items": [], "shipping_lines": [], "fee_lines": []}
+        total = 0
+        for item in body.get("line_items", []):
+            line = lines[item["id"]]
+            net = _cents(str(item.get("refund_total", 0)))
+            tax = sum(_cents(str(each["refund_total"])) for each in item.get("refund_tax", []))
+            total += net + tax
+            kind = next(kind for kind in ("line_items", "shipping_lines", "fee_lines") if line in order[kind])
+            named = {"quantity": -item.get("quantity", 0), "meta_data": [_meta("_refunded_item_id", str(line["id"]))]}
+            refund[kind].append(line | named | {"total": _decimal(-net), "total_tax": _decimal(-tax)})
+        amount = _cents(body["amount"]) if "amount" in body else total
+        if amount > _left_to_refund(order) or "refunds" not in _METHODS.get(order["payment_method"], ()):
+            raise ApiError(500, _NO_REFUND)
+        self._add_refund(order, refund | {"amount": _decimal(amount)})
+        outcome = self.gateway()
+        call = partial(self._call_gateway, order, self.refunds[order["id"]][-1], body, outcome)
+        if outcome.endswith("_late"):
+            self._gateway_calls.append(call)
+            return NO_REPLY
+        return call()
+
+    def _call_gateway(self, order, refund, body, outcome):
+        if outcome.startswith("pays"):
+            self.ledger[order["id"]].append(_cents(refund["amount"]))
+        if outcome.endswith("php_ends"):
+            return 200
+        if outcome not in {"pays", "pays_late"}:
+            self._remove_refund(order, refund)
+            raise ApiError(500, _NO_REFUND)
+        refund |= {"refunded_payment": True, "meta_data": body.get("meta_data", [])}
+        for item in body.get("line_items", []) if body.get("api_restock", True) else ():
+            self._restock(next(line for line in order["line_items"] if line["id"] == item["id"]), item["quantity"])
+        self._set_status(order, order["status"] if _left_to_refund(order) else "refunded")
+        return refund
 
     def _find_orders(self, query):
         statuses = set(query.get("status", "any").split(","))
@@ -521,6 +605,15 @@ class FakeWooCommerce(FakeShop):
         self.refunds[order["id"]].append(refund | self._date("created"))
         order["refunds"].insert(0, {"id": refund["id"], "reason": "", "total": f"-{refund['amount']}"})
 
+    def _remove_refund(self, order, refund):
+        self.refunds[order["id"]] = [each for each in self.refunds[order["id"]] if each["id"] != refund["id"]]
+        order["refunds"] = [each for each in order["refunds"] if each["id"] != refund["id"]]
+
+    def _restock(self, line, quantity):
+        if _reduced(line):
+            self._reduce_to(line, max(_reduced(line) - quantity, 0))
+            _set_meta(line, "_restock_refunded_items", str(_count(line, "_restock_refunded_items") + quantity))
+
     def _stock(self, product):
         """Return the product that counts the units, if any."""
         found = self.products.get(product)
@@ -547,7 +640,7 @@ class FakeWooCommerce(FakeShop):
         pays = status == "completed" or (status == "processing" and order["payment_method"] != "cod")
         if pays and not order["date_paid"]:
             order |= self._date("paid")
-        left = _cents(order["total"]) + sum(_cents(refund["total"]) for refund in order["refunds"])
+        left = _left_to_refund(order)
         if is_new and status == "refunded" and left > 0:
             rest = {"id": next(self._ids), "amount": _decimal(left), "line_items": []}
             self._add_refund(order, RECORDINGS["refund-partial"] | rest)
@@ -619,10 +712,20 @@ def _calculate(order):
     order |= {"total_tax": _decimal(tax + _SHIPPING_TAX), "total": _decimal(net + tax + _SHIPPING + _SHIPPING_TAX)}
 
 
+def _left_to_refund(order):
+    return _cents(order["total"]) + sum(_cents(refund["total"]) for refund in order["refunds"])
+
+
 def _amounts(gross):
     net = round(gross / 1.19)
     total, tax = _decimal(net), _decimal(gross - net)
-    return {"subtotal": total, "total": total, "subtotal_tax": tax, "total_tax": tax, "taxes": []}
+    return {
+        "subtotal": total,
+        "total": total,
+        "subtotal_tax": tax,
+        "total_tax": tax,
+        "taxes": [{"id": 1, "total": tax}],
+    }
 
 
 def _reduced(line):

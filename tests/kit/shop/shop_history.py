@@ -378,6 +378,8 @@ class History(Facts):
 
     def is_true(self, action):
         order = self.current
+        if action.name is ActionName.RESTOCK_PARCEL:  # no parcel comes back in these histories
+            return False
         if action.when is Condition.GOODS_ARE_BACK:
             return self._units_of_return(action) <= order.back
         if action.when is Condition.DIFFERENCE_IS_PAID:

@@ -1,0 +1,152 @@
+"""Decide whether the connector pays a new debt with a refund through the shop. It sends each refund at most once.
+
+The shop's endpoint is not idempotent, and it can pay although it reports an error. These rules prevent a second payment:
+
+- The connector decides once on each debt. It sends only a debt that arose while the order's read said `sends_refunds`,
+  and staff are asked to pay a debt only after `reviewed_debt` includes it. So the two never pay the same debt.
+- It sends only if the debt is all that is open, and if the read just before shows no refund that may be for it.
+- Each request has a number. It is stored in the order's events and then in the shop's order, before the refund is sent.
+  A restore of either database therefore leaves a record of it.
+- A request counts as paid only if the shop lists its refund as paid. Once any other is older than `WRITE_TIME`, the
+  order gets no further request, and staff must check the payment provider.
+"""
+
+from collections import Counter
+
+from orderwright.application.shops import refunds, returns, shipments
+from orderwright.application.shops.api import WRITE_TIME, OrderSnapshot, RefundLine, RefundRequest
+from orderwright.application.shops.draft import Draft
+from orderwright.application.shops.line_matching import shop_line_id
+from orderwright.domain.bundles import as_ordered, component_units
+from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD, Restore
+from orderwright.domain.process.core.shop_connection import (
+    LINES,
+    ORDER_MISSING,
+    TOTAL,
+    RefundStatus,
+    ShopRefundRequested,
+)
+from orderwright.domain.process.payments.owed_goods import owed_goods
+from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.process.returns.refund_coverage import goods_value
+from orderwright.domain.process.shops.changes import open_conflicts, rounding_tolerance
+from orderwright.domain.values import by_line, format_money
+
+
+def review_debt(draft: Draft, order: OrderSnapshot, restore: Restore | None) -> int:
+    """Record the outcome of the last request, and leave to staff what must not be sent. Return the amount to send now.
+
+    Call this after the refunds were recorded. `restore` is the latest restore of Orderwright's database.
+    """
+    before = draft.last_read
+    status = _status(draft, order)
+    own_refund = 0
+    requests = draft.view.process.shop.refund_requests
+    if requests and before.refund_status and not status:
+        own_refund = requests[-1].amount.amount
+        _check_excess(draft, own_refund)
+    sends_refunds = order.refundable > 0 and status != "unconfirmed"
+    sends_refunds = sends_refunds or (status == "sent" and before.sends_refunds)  # the request has used up the limit
+    new_debt = 0
+    if before.sends_refunds and sends_refunds:
+        new_debt = max(0, refunds.total_debt(draft.initial) - before.reviewed_debt)
+    if status != "sent" and not _may_send(draft, order, new_debt, own_refund, restore):
+        new_debt = 0
+    reviewed = max(0, refunds.total_debt(draft.view) - new_debt) if sends_refunds else 0
+    draft.update_read(sends_refunds=sends_refunds, reviewed_debt=reviewed, refund_status=status)
+    state = draft.view.order
+    must_wait = status == "sent" or state.cancelling or state.editing or shipments.unreported_parcels(draft)
+    return 0 if must_wait else new_debt
+
+
+def record_request(draft: Draft, order: OrderSnapshot, amount: int) -> RefundRequest:
+    """Record the intent to refund the amount that `review_debt` has returned."""
+    number = _last_number(draft, order) + 1
+    draft.record(ShopRefundRequested(number=number, amount=draft.view.money(amount), at=draft.context.now))
+    draft.update_read(reviewed_debt=draft.new_read.reviewed_debt + amount, refund_status="sent")
+    goods = owed_goods(draft.view)
+    shipping = min(goods.shipping, amount)
+    lines = _refund_lines(draft, order, goods.units, amount - shipping)
+    return RefundRequest(number=number, amount=amount, lines=lines, shipping=shipping)
+
+
+def _last_number(draft: Draft, order: OrderSnapshot) -> int:
+    requests = draft.view.process.shop.refund_requests
+    return max(order.last_request, requests[-1].number if requests else 0)
+
+
+def _status(draft: Draft, order: OrderSnapshot) -> RefundStatus:
+    requests = draft.view.process.shop.refund_requests
+    last_number = _last_number(draft, order)
+    if len(order.paid_requests) == last_number:
+        return ""
+    is_recorded = requests and requests[-1].number == last_number
+    may_hide_refunds = order.status in {"trashed", "blocked"}
+    if is_recorded and may_hide_refunds and not draft.last_read.refund_status:  # an earlier read found them paid
+        return ""
+    is_recent = is_recorded and draft.context.now < requests[-1].at + WRITE_TIME
+    return "sent" if is_recent else "unconfirmed"
+
+
+def _check_excess(draft: Draft, own_refund: int) -> None:
+    """Report a refund that was paid after staff had repaid the same debt."""
+    new_money = draft.view.process.shop.refunded - draft.initial.process.shop.refunded
+    if new_money > max(0, refunds.unsettled_debt(draft.initial)) + rounding_tolerance(draft.view):
+        amount = format_money(draft.view.money(own_refund))
+        cause = (
+            f"another repayment was made while Orderwright refunded {amount}, so the customer may have been paid twice"
+        )
+        draft.conflict(cause, is_payment_in_doubt=True)
+
+
+def _may_send(draft: Draft, order: OrderSnapshot, amount: int, own_refund: int, restore: Restore | None) -> bool:
+    """Return whether this amount is certainly owed, and nobody else can be paying it."""
+    view = draft.view
+    shop = view.process.shop
+    if not 0 < amount <= order.refundable or amount != refunds.unsettled_debt(view):
+        return False
+    is_paid = order.collected and order.status in {"open", "completed", "cancelled"}
+    is_total_unchanged = order.currency == view.placed.total.currency and not draft.new_read.unrefundable
+    has_new_refund = order.refunded != draft.initial.process.shop.refunded + own_refund or order.pending_refunds
+    has_other_refund = returns.unassigned_refunds(draft) > rounding_tolerance(view)
+    has_doubt = (
+        open_conflicts(view)
+        or shop.unresolved(LINES)
+        or shop.unresolved(TOTAL)
+        or view.process.shop_changes
+        or any(
+            each.is_shipped or each.is_payment_in_doubt or each.description == ORDER_MISSING for each in shop.conflicts
+        )
+    )
+    # Staff repeat what a restore has lost, and may already have repaid it in another way.
+    may_be_repeated = restore and order.created_at < restore.at > draft.context.now - RESUBMISSION_PERIOD
+    return is_paid and is_total_unchanged and not (has_new_refund or has_other_refund or has_doubt or may_be_repeated)
+
+
+def _refund_lines(draft: Draft, order: OrderSnapshot, quantities: Counter[int], limit: int) -> dict[str, RefundLine]:
+    """Divide up to `limit` among the shop's lines by their price. A fee that staff withhold lowers each share."""
+    view = draft.view
+    placed = view.placed
+    our_lines = placed.lines_by_number()
+    units = Counter[str]()
+    values = Counter[str]()
+    for each in as_ordered(placed.bundles, units_of(view, quantities)):
+        if line_id := shop_line_id(our_lines[each.line], draft.new_read.line_ids):
+            units[line_id] += each.quantity
+            values[line_id] += goods_value(view, by_line(component_units(placed.bundles, [(each.line, each.quantity)])))
+    kept = draft.kept()
+    to_ship = draft.to_ship()
+    for (
+        line
+    ) in order.lines:  # the shop must still expect the units that will ship, and it counts those as refunded first
+        spare = line.quantity - line.refunded - (kept[line.id] if to_ship[line.id] else 0)
+        units[line.id] = min(units[line.id], max(0, spare))
+    rest = min(limit, values.total()) if limit > values.total() + rounding_tolerance(view) else limit
+    rest_value = values.total()
+    lines = {}
+    for line_id, value in values.items():
+        share = rest * value // rest_value if rest_value else 0
+        lines[line_id] = RefundLine(units[line_id], share)
+        rest -= share
+        rest_value -= value
+    return lines
