@@ -130,9 +130,6 @@ class ShopStore(Protocol):
         The rows lose their problem and become due. Without `ids`, this concerns all rows that have a problem.
         """
 
-    def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
-        """Return each of these numbers with the encoded ID of each order that has it in any shop, ignoring case."""
-
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
         """Return due rows: imported orders first, then the oldest."""
 

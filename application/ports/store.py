@@ -192,6 +192,9 @@ class EventStore(EventReader, Protocol):
     def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
         """Return the `OrderPlaced` events whose `shop_order_number` is one of these, oldest first."""
 
+    def orders_with_shop_numbers(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        """Pair each number with the ID of each order that a connected shop shows under it, ignoring case."""
+
     def now(self) -> datetime:
         """Return the database time, extrapolated from its last response with a monotonic clock."""
 

@@ -25,6 +25,7 @@ from orderwright.application.shipping.packing import (
     question_for_packer,
 )
 from orderwright.application.shipping.pick_list import change_to_check
+from orderwright.application.shops.order_numbers import OrderReferences
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import encode_id
@@ -66,6 +67,7 @@ class Shipment:
     carrier: str = ""
     location: str = ""
     previewed: str | None = None
+    may_be_shop_number: bool = False  # `order_id` may be the order's number in a connected shop instead
 
     @property
     def name(self) -> str:
@@ -113,11 +115,15 @@ class BatchShipper:
         """Decide what happens to each shipment, without changing anything."""
         if len(shipments) > MAX_SHIPMENTS:
             raise CommandRefused(f"a batch is limited to {MAX_SHIPMENTS:,} parcels; split the batch")
+        shipments, ambiguous = self._with_order_ids(shipments)
         histories = {s.order_id: self.handler.store.read_orders([encode_id(s.order_id)]) for s in shipments}
         views = {order_id: view_of(encode_id(order_id), events) for order_id, events in histories.items()}
         labels = _labels(histories)
         plans = []
-        for shipment in shipments:
+        for index, shipment in enumerate(shipments):
+            if index in ambiguous:
+                plans.append(PlannedShipment(shipment, ambiguous[index]))
+                continue
             try:
                 plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
             except CommandRefused as error:
@@ -149,6 +155,21 @@ class BatchShipper:
     def _key(self, number: int | None) -> str:
         """Return one key per parcel, because keys are scoped to the order."""
         return self.key and f"{self.key}/{number}"
+
+    def _with_order_ids(self, shipments: Sequence[Shipment]) -> tuple[list[Shipment], dict[int, str]]:
+        """Replace the shops' order numbers by IDs. Also return, by index, why a reference is ambiguous."""
+        texts = [shipment.order_id for shipment in shipments if shipment.may_be_shop_number]
+        references = OrderReferences(self.handler.store, texts, self.handler.now())
+        resolved = list(shipments)
+        ambiguous = {}
+        for index, shipment in enumerate(shipments):
+            if shipment.may_be_shop_number:
+                try:
+                    order_id = references.order_id(shipment.order_id)
+                    resolved[index] = replace(shipment, order_id=order_id, may_be_shop_number=False)
+                except CommandRefused as error:
+                    ambiguous[index] = error.reason
+        return resolved, ambiguous
 
     def _identify(
         self,

@@ -61,6 +61,7 @@ class PickListEntry(NamedTuple):
     reprint: str = ""
     printed: Sequence[Document] = ()
     unprinted: Sequence[Document] = ()
+    shop_number: str = ""  # the order's number in a connected shop, if that is not its ID
 
 
 class ParcelToPull(NamedTuple):
@@ -212,6 +213,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         gift_message=person.gift_message if person else "",
         change=change_to_check(view, number),
         payment=payment_on_delivery(view, number),
+        shop_number=view.shop_number(),
         reprint=printouts.reprint_instruction(view, number),
         printed=[document for document in _DOCUMENTS if printouts.is_printed(view, number, document)],
         unprinted=[document for document in _DOCUMENTS if printouts.awaits_printing(view, number, document)],

@@ -137,7 +137,8 @@ def show(
     if cli.output_format != "table":
         cli.object(order)
         return
-    print(cell(f"{order['order_id']}: {order['why']}"))
+    number = f" ({detail.view.shop_number()} in the shop)" if detail.view.shop_number() else ""
+    print(cell(f"{order['order_id']}{number}: {order['why']}"))
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(cli, order["attention"])

@@ -57,6 +57,7 @@ class PostgresShops:
         return [key for (key,) in self._run("decide", shop=shop, ids=keys, decision=decision, earlier=[*earlier])]
 
     def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        """Implement `EventStore.orders_with_shop_numbers`."""
         return self._run("numbered", numbers=list(numbers))
 
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:

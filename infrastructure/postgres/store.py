@@ -129,6 +129,9 @@ class PostgresStore(PostgresJobQueue):
         with self._connection() as connection:
             return decode_rows(connection.execute(_SQL["read_imported"], {"numbers": list(numbers)}, binary=True))
 
+    def orders_with_shop_numbers(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        return self.shops.numbered(numbers)
+
     def order_versions(self, order_ids: Sequence[str]) -> dict[str, str]:
         """Return a value for each order that changes whenever the projector applies one of its events."""
         return dict(self._database.rows(_ORDER_VERSIONS, {"orders": list(order_ids)}, prepare=False))

@@ -23,6 +23,7 @@ from orderwright.domain.process.shops.changes import (
     goods_revision,
     goods_to_ship,
     has_shipped,
+    link_to_shop,
     open_conflicts,
 )
 from orderwright.domain.text import Text, upper_first
@@ -68,7 +69,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             tag="differs from the shop",
             problem=problem,
             action=advice,
-            actions=(*actions, dismiss_action(view, key)),
+            actions=(*actions, dismiss_action(view, key), *link_to_shop(view)[1]),
         )
 
 

@@ -39,6 +39,7 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
     data = {
         "order_id": order_id,
         "currency": order.summary.currency,
+        "in_shop": view.process.shop.last_read,
         "revision": revision(view),
         "lines": form_lines(order, by_line(open_units(view.order, view.handed_over())), components=False),
         "max_lines": MAX_FORM_LINES,

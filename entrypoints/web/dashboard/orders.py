@@ -135,6 +135,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "order_id": order_id,
         "order": order.summary,
         "number": number,
+        "in_shop": order.view.process.shop.last_read,
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if revealed else None,

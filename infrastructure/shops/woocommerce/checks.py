@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.imports.woocommerce import PICKUP_METHODS
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused
@@ -76,7 +77,18 @@ def _emails(client: Client, settings: ShopSettings) -> Problem:
         return 'the shop also sends its email "Completed order"', f'turn it off {place}, or set emails = "shop"'
     if by_shop and not _is_on(client, "email_customer_note/enabled"):
         return 'the email "Customer note" is off, so customers get no tracking number', f"turn it on {place}"
+    if by_shop and _has_recent_pickup(client) and not _value(client, "email_customer_completed_order/subject"):
+        return (
+            'the email "Completed order" has its default subject, so it can call a collected order "on its way"',
+            f"give it a subject and a heading that also fit a pickup, {place}",
+        )
     return None
+
+
+def _has_recent_pickup(client: Client) -> bool:
+    orders = client.page("/orders", _fields="id,shipping_lines").items
+    methods = [method for order in orders for method in order.get("shipping_lines") or () if isinstance(method, dict)]
+    return any(str(method.get("method_id")).startswith(PICKUP_METHODS) for method in methods)
 
 
 def _stock(client: Client, _settings: ShopSettings) -> Problem:
@@ -104,5 +116,9 @@ def _webhooks(client: Client, _settings: ShopSettings) -> Problem:
 
 
 def _is_on(client: Client, setting: str) -> bool:
+    return _value(client, setting) == "yes"
+
+
+def _value(client: Client, setting: str) -> object:
     reply, _ = client.request(f"/settings/{setting}", {})
-    return isinstance(reply, dict) and reply.get("value") == "yes"
+    return reply.get("value") if isinstance(reply, dict) else None

@@ -17,7 +17,7 @@ from orderwright.domain.process import CommentAdded
 from orderwright.entrypoints.bootstrap import shops
 from orderwright.imports import from_woocommerce
 from tests.kit.docs.page import Page
-from tests.kit.servers.woocommerce import COMPLETED_EMAIL
+from tests.kit.servers.woocommerce import COMPLETED_EMAIL, COMPLETED_SUBJECT
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
@@ -249,6 +249,21 @@ def test_a_parcel_without_a_tracking_number_is_announced_if_goods_remain_to_ship
         shop.settle()
     assert [note["customer_note"] for note in shop.fake.notes[int(order)]] == [True, False]
     assert shop.fake.state(order) == "completed"
+
+
+@only_woocommerce
+def test_the_check_asks_a_shop_with_pickups_to_reword_its_email_about_completed_orders(connect_in_memory):
+    shop = connect_in_memory()
+
+    def emails():
+        return next(each for each in shop.connector.calls.api.check() if each.check == "emails")
+
+    order = shop.fake.orders[int(shop.fake.checkout({"CUP": 1}))]
+    assert emails().state == "ok"
+    order["shipping_lines"] = [order["shipping_lines"][0] | {"method_id": "local_pickup"}]
+    assert (emails().state, "also fit a pickup" in emails().fix) == ("warn", True)
+    shop.fake.options[COMPLETED_SUBJECT] = "Your order is complete"
+    assert emails().state == "ok"
 
 
 def test_a_changed_note_holds_the_order_once_and_is_shown_as_a_comment(connect):

@@ -49,14 +49,6 @@ class MemoryShops:
             self.all[row.shop_order_id] = replace(row, decision=decision, problem="", due_at=self._store.now())
         return [row.shop_order_id for row in rows]
 
-    def numbered(self, numbers):
-        return [
-            (each, row.order_id)
-            for each in numbers
-            for row in self.all.values()
-            if row.number.upper() == each.upper() != ""
-        ]
-
     def wake_problems(self, shop):
         for row in [row for row in self.all.values() if row.due_at and (row.problem or row.failures)]:
             self.wake(shop, row.shop_order_id)

@@ -72,6 +72,10 @@ class MemoryStore(MemoryJobQueue):
         events = self.read_all(after=0, limit=self.head(), category="order")
         return [recorded for recorded in events if getattr(recorded.event, "shop_order_number", "") in numbers]
 
+    def orders_with_shop_numbers(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
+        rows = [row for row in self.shops.all.values() if row.number] if hasattr(self, "shops") else []
+        return [(number, row.order_id) for number in numbers for row in rows if row.number.upper() == number.upper()]
+
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:

@@ -21,6 +21,7 @@ RECORDINGS = {
     for path in Path(__file__).with_name("woocommerce_recordings").glob("*.json")
 }
 COMPLETED_EMAIL = "email_customer_completed_order/enabled"
+COMPLETED_SUBJECT = "email_customer_completed_order/subject"
 NOTE_EMAIL = "email_customer_note/enabled"
 HPOS = "advanced/woocommerce_custom_orders_table_enabled"
 MANAGE_STOCK = "products/woocommerce_manage_stock"
@@ -56,6 +57,7 @@ class FakeWooCommerce(FakeShop):
         super().__init__(live=live)
         self.key, self.secret, self.can_write = "ck_fake", "cs_fake", True
         self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes", WEIGHT_UNIT: "kg"}
+        self.options[COMPLETED_SUBJECT] = ""
         self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
         self.hooks = [
             {"id": number, "topic": f"order.{topic}", "status": "active"}

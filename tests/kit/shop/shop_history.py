@@ -28,6 +28,7 @@ STOCKED = [sku for sku in PRICES if sku != "EBOOK"]
 SIZES = ("SHIRT-M", "SHIRT-L", "SHIRT-XL")
 SHIPPING = 490
 ROUNDING = 8
+SMALL_REFUND = 150
 SAFETY_STOCK = 1
 
 
@@ -146,7 +147,7 @@ class History(Facts):
             "change_method": (1, lambda: fake.change_shipping_method(key, rng.choice(["Express", "Priority 24h"]))),
             "refund_and_restock": (3, lambda: self.refund(order, sku, restock=True)),
             "refund": (1, lambda: self.refund(order, sku, restock=False)),
-            "refund_amount": (1, lambda: fake.refund(key, amount=150)),
+            "refund_amount": (1, lambda: fake.refund(key, amount=SMALL_REFUND)),
             "ship": (1, lambda: fake.ship(key, rng.choice(["", f"STAFF{number}"]))),
         }
         if self.is_woocommerce:
@@ -163,7 +164,7 @@ class History(Facts):
                 "dispute": (1, lambda: fake.dispute(key)),
                 "expire_authorization": (2, lambda: fake.expire_authorization(key)),
                 "refund_pending": (1, lambda: self.refund(order, sku, restock=True, is_pending=True)),
-                "refund_amount_pending": (1, lambda: fake.refund_pending(key, amount=150)),
+                "refund_amount_pending": (1, lambda: fake.refund_pending(key, amount=SMALL_REFUND)),
                 "refunds_succeed": (4, lambda: fake.finish_refunds(key)),
                 "refunds_fail": (2, lambda: fake.finish_refunds(key, succeed=False)),
             }
@@ -411,6 +412,8 @@ class History(Facts):
         order.is_told |= not item.problem.startswith("The order was restored")
         if action.name is not ActionName.RELEASE_HOLD:
             return
+        if "does not say for which goods" in item.problem and not action.when:
+            order.waived += SMALL_REFUND  # it is less than any unit costs, so the clerk takes it for goodwill
         view = self.shop.view(order.id)
         address = self.shop.runtime.storage.key_store().decrypt_person(view.order.placed.person).ship_to
         with suppress(CommandRefused):

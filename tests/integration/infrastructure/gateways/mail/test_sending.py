@@ -87,6 +87,12 @@ def test_email_has_text_and_html_parts(smtp: SmtpServer, mail: SmtpNotifier) -> 
     assert "Tea &amp; Söhne" in body(message, "html")
 
 
+def test_email_names_the_order_by_its_number_in_the_shop(smtp: SmtpServer, mail: SmtpNotifier) -> None:
+    request = email_request()
+    mail.notify(structs.replace(request, facts=(*request.facts, ("order_number", "LG-2432"))))
+    assert smtp.messages[0]["Subject"] == "Your refund: order LG-2432"
+
+
 def test_email_for_a_gift_order_greets_the_buyer(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     request = email_request(name="Grandmother")
     payer = Address(name="Ada", street="1 Way", city="Bath", country="GB")

@@ -1,0 +1,130 @@
+"""Staff decide on a shop's orders in the dashboard and the CLI, and find them by the shop's own numbers."""
+
+import json
+import shlex
+from datetime import timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from orderwright.application.shipping.batch_shipping import BatchShipper
+from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard.app import Dashboard
+from tests.kit.docs.page import Page
+from tests.kit.shop.connected import STAFF
+from tests.kit.web.browser import Browser
+
+pytestmark = pytest.mark.parametrize("platform", ["woocommerce"])
+MANUAL = Page("docs/how-to/connect-a-shop.md")
+
+
+def browser(shop):
+    shop.work()
+    dashboard = Dashboard(shop.runtime)
+    return Browser(dashboard).open_startup_link(dashboard)
+
+
+def run(shop, command, code=0):
+    environment = {"DATABASE_URL": shop.url, "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.fake.settings()})}
+    result = CliRunner().invoke(app, shlex.split(command.removeprefix("orderwright ")), env=environment)
+    assert result.exit_code == code, result.output
+    return result.output
+
+
+def numbered(shop, number):
+    order = shop.fake.checkout({"CUP": 1})
+    shop.fake.renumber(order, number)
+    shop.settle()
+    return order
+
+
+def test_staff_accept_a_higher_total_and_the_forms_send_them_to_the_shop(connect):
+    shop = connect(settings=STAFF)
+    in_dashboard, in_cli = orders = [shop.order({"TEA": 1}) for _ in range(2)]
+    for order in orders:
+        shop.fake.change_variant(order, "TEA", "CUP")
+    shop.settle()
+    staff = browser(shop)
+    form = f"/accept-shop-lines/{in_dashboard}?item=conflict-1"
+    assert form in staff.page("/attention").links
+    assert "These items cost €4.96 more" in staff.page(form).text
+    assert "the order ships 1 \N{MULTIPLICATION SIGN} TEA" in staff.page(f"/release/{in_dashboard}").text
+    for path in ("address", "edit"):
+        page = staff.page(f"/{path}/{in_dashboard}")
+        assert "Make this change in the shop main." in page.text
+        assert f"/open-in-shop/{in_dashboard}" in page.links
+
+    assert staff.submit(form, "/accept-shop-lines", difference="").status_code != 303
+    assert "The order ships 1" in staff.follow(staff.submit(form, "/accept-shop-lines", difference="waived"))
+    accept = MANUAL.span("orderwright shops accept").replace("ORDER", in_cli).replace("ITEM", "conflict-1")
+    for _ in range(2):
+        run(shop, f"{accept} --key once")
+    shop.settle()
+    assert [shop.unshipped(order) for order in orders] == [{"CUP": 1}] * 2
+    assert [shop.view(order).placed.total.amount for order in orders] == [989, 1485]
+    assert shop.problems() == []
+
+
+def test_staff_import_and_ignore_older_orders(connect):
+    shop = connect(start=False, settings=STAFF)
+    orders = [shop.fake.checkout({"CUP": 1}) for _ in range(4)]
+    shop.advance(7200)
+    shop.sync(since=shop.fake.now - timedelta(hours=1))
+    staff = browser(shop)
+    for order, decision in zip(orders, ("import", "ignore"), strict=False):
+        path = f"/{decision}-shop-order/main/{order}"
+        assert "older than the start date" in staff.page(path).text
+        assert staff.submit("/attention", path).status_code == 303
+        assert "no longer needs a decision" in staff.get(path).text
+    run(shop, f"shops import main {orders[2]}")
+    assert "is not listed" in run(shop, "shops import main 999", code=3)
+    assert "ignored 1 order(s)" in run(shop, "shops ignore main --all")
+    shop.settle()
+    assert ([bool(shop.id(order)) for order in orders], shop.problems()) == ([True, False, True, False], [])
+
+
+def test_the_shops_number_is_shown_and_found(connect):
+    shop = connect(settings=STAFF)
+    order = numbered(shop, "LG-2432")
+    other = numbered(shop, order)
+    staff = browser(shop)
+    for path in (f"/order/{order}", "/orders", "/warehouse", f"/slips?parcel={order}/1"):
+        assert "LG-2432" in staff.get(path).text, path
+    assert "LG-2432 in the shop" in run(shop, f"orders show {order}")
+    for text in ("LG-2432", "#lg-2432", "2432"):
+        assert staff.post("/search", {"search": text}).headers["Location"] == f"/order/{order}"
+    assert "/order/" not in staff.post("/search", {"search": "XY-2432"}).headers["Location"]
+    both = staff.page(staff.post("/search", {"search": order}).headers["Location"])
+    assert {f"/order/{order}", f"/order/{other}"} <= set(both.links)
+
+
+def test_a_tracking_file_takes_the_shops_number_unless_it_can_mean_another_order(connect, tmp_path):
+    shop = connect(settings=STAFF | {"carrier_service": "manual"})
+    plain = numbered(shop, "LG-7")
+    by_id = numbered(shop, "LG-8")
+    by_number = numbered(shop, by_id)
+
+    def upload(reference, tracking):
+        path = tmp_path / "tracking.csv"
+        path.write_text(f"order number,tracking\n{reference},{tracking}\n")
+        shipper = BatchShipper(handler=shop.runtime.handler(), actor="staff")
+        [plan] = shipper.plan(read_shipments(path)[0])
+        if not plan.skipped:
+            shipper.ship(plan)
+        shop.settle()
+        return plan.skipped or plan.shipment.order_id
+
+    assert upload("#lg-7", "T100") == plain
+    assert f"can mean the order with the ID {by_id} or {by_number}" in upload(by_id, "T200")
+    assert upload(f"{by_id}/P1", "T200") == by_id
+    assert "can mean" in upload(by_id, "T200")  # the same file again must not ship the other order
+    shop.advance(31 * 86_400)
+    assert upload(by_id, "T300") == by_number
+    assert shop.fake.reports(by_number) == [("T300", {"CUP": 1})]
+
+
+def test_emails_name_the_order_by_the_shops_number(connect_in_memory):
+    shop = connect_in_memory(emails="orderwright")
+    numbered(shop, "LG-2432")
+    assert {facts["order_number"] for _, facts in shop.memory.emails()} == {"LG-2432"}
