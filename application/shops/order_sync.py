@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from itertools import takewhile
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -233,7 +234,8 @@ class SyncShopOrder(OrderCommand):
         if not hold_reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft):
             hold_reason = "being refunded in the shop"
         _hold_or_release(draft, hold_reason)
-        draft.update_read(status=order.status, reason=hold_reason, is_brief=_is_brief(draft, order, hold_reason))
+        draft.update_read(status=order.status, reason=hold_reason)
+        draft.update_read(is_brief=_is_brief(draft, order))
 
 
 def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Person | None) -> bool:
@@ -327,18 +329,17 @@ def _end_irrelevant_differences(draft: Draft, order: OrderSnapshot) -> None:
             draft.agree(subject)
 
 
-def _is_brief(draft: Draft, order: OrderSnapshot, reason: str) -> bool:
+def _is_brief(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether the order waits for something that usually ends by itself, and has not waited for long yet."""
-    if not reason or order.needs_attention or order.status in ENDED:
+    needs_decision = draft.new_read.reason and (order.needs_attention or order.status in ENDED)
+    if needs_decision or not _is_waiting(draft.new_read):
         return False
-    if not draft.last_read.reason:
-        return True
-    waiting_since = draft.context.now
-    for read in reversed(draft.context.recorded(ShopOrderRead)):
-        if not read.reason:
-            break
-        waiting_since = read.at
-    return draft.last_read.is_brief and draft.context.now - waiting_since < BRIEF_WAIT
+    earlier = list(takewhile(_is_waiting, reversed(draft.context.recorded(ShopOrderRead))))
+    return not earlier or (earlier[0].is_brief and draft.context.now - earlier[-1].at < BRIEF_WAIT)
+
+
+def _is_waiting(read: ShopOrderRead) -> bool:
+    return bool(read.reason or read.pending_refunds)
 
 
 def _missing_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:

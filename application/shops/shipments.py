@@ -11,7 +11,7 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.shop_connection import ParcelReported
+from orderwright.domain.process.core.shop_connection import ENDED, ParcelReported
 from orderwright.domain.process.shops.changes import can_still_ship
 
 ACTIVE = frozenset({"open", "completed"})
@@ -57,7 +57,7 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
     for number, parcel in unreported_parcels(draft).items():
         if order.status not in ACTIVE:
             status = order.reason or f"{order.status} in the shop"
-            if not draft.new_read.is_brief:
+            if order.status in ENDED or not draft.new_read.is_brief:
                 draft.differ(f"report-{number}", f"parcel {number} has shipped, but the order is {status}")
             continue
         remaining = Counter({line.id: line.quantity for line in order.lines})

@@ -73,7 +73,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     """The order was imported from the connected shop `shop`, or changed there. The next read is compared with this.
 
     - `reason`: why the order must wait, or empty.
-    - `is_brief`: that wait has begun recently and usually ends by itself, so it needs no attention yet.
+    - `is_brief`: that wait, or a pending refund, began recently and usually ends by itself, so it needs no attention yet.
     - `number`: the number by which the shop and the customer know the order, if that is not its ID.
     - `agreed_lines`: the lines as they were before an edit in the shop that is not applied yet, or else empty.
     - `total_difference`: by how much the shop's total has changed without an edit of its lines or a refund.

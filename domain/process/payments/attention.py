@@ -229,7 +229,7 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
             action="Cancel the order in the shop, or remove these goods there. Refund nothing that was not paid.",
             actions=(dismiss_action(view, key),),
         )
-    elif read.pending_refunds and unsettled > 0:
+    elif read.pending_refunds and unsettled > 0 and not read.is_brief:
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key="shop-refund-pending",

@@ -173,10 +173,10 @@ def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect
     explained, unexplained = shop.order(), shop.order()
     shop.execute(c.CancelOrder, explained, lines={1: 1})
     shows(shop, monkeypatch, pending_refunds=995)
-    assert shop.problems(explained) == ["A refund of EUR 9.95 is pending in the shop"]
-    assert shop.view(unexplained).order.holds
+    assert (shop.problems(), list(shop.view(unexplained).order.holds)) == ([], ["shop-status"])
     shop.advance(3600)
     shop.settle()
+    assert shop.problems(explained) == ["A refund of EUR 9.95 is pending in the shop"]
     assert "being refunded in the shop" in shop.problems(unexplained)[0]
     monkeypatch.undo()  # the refunds fail
     shop.advance(600)
