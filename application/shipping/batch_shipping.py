@@ -18,6 +18,7 @@ from orderwright.application.commands.result import CAPTURE, CommandResult, Effe
 from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.shipping.order_references import OrderReferences
 from orderwright.application.shipping.packing import (
     Question,
     ShipCheckedParcel,
@@ -25,7 +26,6 @@ from orderwright.application.shipping.packing import (
     question_for_packer,
 )
 from orderwright.application.shipping.pick_list import change_to_check
-from orderwright.application.shops.order_numbers import OrderReferences
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import encode_id

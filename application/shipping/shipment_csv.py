@@ -73,7 +73,7 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str, is_order: Callable[[
         if {cells["voided"].lower(), cells["return_label"].lower()} & {"true", "yes", "y", "1"}:
             table.warn(f"{location} was skipped, because its label is voided or for a return")
             continue
-        order_id, parcel = _order_and_parcel(cells, location, is_order)
+        order_id, parcel, is_exported = _order_and_parcel(cells, location, is_order)
         if cells["quantity"]:
             raise CommandRefused(
                 "the row has a quantity, but a file ships only whole parcels; if every parcel is complete, remove the "
@@ -87,6 +87,7 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str, is_order: Callable[[
             tracking=_tracking(cells["tracking"], location),
             carrier=cells["carrier"] or carrier,
             location=location,
+            may_be_shop_number=not is_exported,
         )
     if ignored:
         table.warn(f"these columns were ignored: {', '.join(repr(name[:40]) for name in list(ignored)[:10])}")
@@ -94,8 +95,11 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str, is_order: Callable[[
 
 def _order_and_parcel(
     cells: Mapping[str, str], location: str, is_order: Callable[[str], bool]
-) -> tuple[str, int | None]:
-    """Prefer an exported reference, because a portal's own order number could be the ID of another order."""
+) -> tuple[str, int | None, bool]:
+    """Return the order, the parcel, and whether they come from an exported reference.
+
+    Prefer such a reference, because a portal's own order number could be the ID of another order.
+    """
     parcel = _parcel(cells["parcel"], location)
     for cell in (cells["reference"], cells["order_id"]):
         text = cell[2:-1] if cell.startswith('="') and cell.endswith('"') else unescape_formula(cell)
@@ -108,7 +112,7 @@ def _order_and_parcel(
                 raise CommandRefused(
                     f"{text} names parcel {number}, but the parcel column has {parcel}", field=location
                 )
-            return order_id, number
+            return order_id, number, True
         if is_order(order_id) and parcel is None:
             raise CommandRefused(
                 f"{text} is an order, and also parcel {number} of order {order_id}; write the order's ID and the "
@@ -117,7 +121,7 @@ def _order_and_parcel(
             )
     if not cells["order_id"]:
         raise CommandRefused("order_id is empty; enter the order's ID, or remove the row", field=location)
-    return decode_id(parse_id(cells["order_id"], "order_id", location)), parcel
+    return decode_id(parse_id(cells["order_id"], "order_id", location)), parcel, False
 
 
 def _parcel(text: str, location: str) -> int | None:

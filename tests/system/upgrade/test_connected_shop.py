@@ -94,11 +94,14 @@ def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, sim
 
 
 @pytest.mark.night
-def test_an_edit_that_0_4_0_refused_is_applied_and_an_older_order_that_it_listed_still_waits(empty_database, tmp_path):
+def test_an_edit_that_0_4_0_refused_is_applied_and_an_older_order_that_it_listed_still_waits(
+    empty_database, simulator, tmp_path
+):
     with closing(FakeWooCommerce(live=True)) as shop:
         for sku in ("SHIRT-M", "SHIRT-L"):
             shop.add_variant(sku, stock=10)
         environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings()})}
+        environment["ORDERWRIGHT_GATEWAY_URL"] = simulator.url
         old = checkout_release(RELEASE_0_4_0, tmp_path / "old", environment)
         older, resized = shop.checkout({"SHIRT-M": 1}, paid=False), shop.checkout({"SHIRT-M": 1})
         shop.orders[int(older)]["date_created_gmt"] = "2026-01-05T10:00:00"
@@ -120,4 +123,7 @@ def test_an_edit_that_0_4_0_refused_is_applied_and_an_older_order_that_it_listed
         report = run(new, "shops sync main").out
         assert "1 x SHIRT-L added" in report
         assert f"shops import main {older}" in report
+        with new.running("worker"):
+            await_that(lambda: "OrderEdited" in run(new, f"orders show {resized} --json").out, within_s=60)
+        run(new, "shops sync main")
         assert items(new) == []
