@@ -74,6 +74,7 @@ def _stream_once(cluster: Cluster) -> None:
     archive.separate_abandoned(history)
     _set_starting_point(cluster, archive, server_wal, timeline)
 
+    print("The stream is starting.")  # or the journal would end with the last failure
     # Without compression, each commit is stored at once, and a crash cannot corrupt the last segment.
     options = [f"--directory={archive.wal}", f"--slot={SLOT}", "--synchronous", "--no-loop"]
     with subprocess.Popen(["/usr/bin/pg_receivewal", cluster.option, *options]):

@@ -137,6 +137,7 @@ def test_a_full_disk_raises_alerts_and_the_stream_resumes_once_there_is_space(se
 
     server.shell("rm /var/backups/filler")
     server.await_stream()
+    assert server.log().endswith("The stream is starting.\n")
     assert server.alerts() == set()
     server.lose_database()
     server.restore()
