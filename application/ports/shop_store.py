@@ -51,7 +51,7 @@ class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     - `is_counted`: the shop has a figure. `is_new`: the figure appeared after the connector began to follow the stock.
     - `expected`: the figure that orders and our writes explain. It is known from the shop's time `since` on.
-    - `moves`: what each order has added to `expected` since the two last agreed.
+    - `moves`: what each order has added to the figure since it was last as expected, or absent.
     - `possible`: the differences that orders from before `since` may have caused.
     - `seen`: a figure that has awaited its confirmation since `seen_at`.
     - `writing`: the change of a write without a reply, which the shop may execute until `writing_until`.

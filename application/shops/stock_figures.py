@@ -36,9 +36,8 @@ def after_order(row: ShopStockRow, order: OrderSnapshot, before: Mapping[str, in
         return replace(row, possible=tuple(sorted(possible, key=abs)[:_MAX_MOVES]), seen=None)
     if not move:
         return row
-    if row.expected is None:
-        return replace(row, seen=None)
-    return replace(row, expected=row.expected + move, moves=(*row.moves, move)[:_MAX_MOVES], seen=None)
+    expected = None if row.expected is None else row.expected + move
+    return replace(row, expected=expected, moves=(*row.moves, move)[:_MAX_MOVES], seen=None)
 
 
 def agrees(row: ShopStockRow, figure: int | None) -> bool:

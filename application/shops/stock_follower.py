@@ -196,7 +196,10 @@ class StockFollower:
             elif product.quantity > MAX_FIGURE:
                 current.errors.append(f"cannot take the stock of {product.sku}, which exceeds {MAX_FIGURE:,} units")
             else:
-                yield SetTracking(warehouse, product.sku, on_hand=max(0, product.quantity + in_orders[sku]))
+                deducted = in_orders[sku]
+                if stock[sku].untracked_at() and sku in current.rows:  # what staff typed includes the earlier orders
+                    deducted = min(deducted, max(0, -sum(current.rows[sku].moves)))
+                yield SetTracking(warehouse, product.sku, on_hand=max(0, product.quantity + deducted))
 
     def _switch(self, current: Round, commands: Sequence[SetTracking], listed_at: datetime) -> None:
         try:

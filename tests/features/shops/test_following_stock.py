@@ -332,6 +332,16 @@ def test_switching_the_count_on_takes_the_figure_as_the_shelf_with_the_unshipped
     assert (on_hand(shop, "CARD"), shop.fake.available("CARD"), doubts(shop)) == (10, 7, [])
 
 
+def test_switching_the_count_off_and_on_again_adds_only_the_orders_since_then(shop):
+    shop.order({"CUP": 3})
+    shop.fake.type_stock("CUP", None)
+    follow(shop)
+    shop.fake.type_stock("CUP", 20)
+    shop.order({"CUP": 2})
+    follow(shop)
+    assert (on_hand(shop, "CUP"), shop.fake.available("CUP"), doubts(shop)) == (20, 15, [])
+
+
 def test_a_product_that_staff_count_only_here_stays_tracked(shop):
     shop.fake.add_product("CARD", stock=None)
     follow(shop)

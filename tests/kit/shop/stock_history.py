@@ -13,6 +13,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.id_encoding import encode_id
 from tests.kit.servers.fake_shop import NotPossible
+from tests.kit.servers.woocommerce import FakeWooCommerce
 
 
 def is_stock_write(request):
@@ -31,11 +32,13 @@ class StockHistory:
     def __init__(self, shop, rng):
         self.shop, self.fake, self.rng = shop, shop.fake, rng
         self.warehouse = shop.runtime.settings.warehouses[0].id
+        self.is_woocommerce = isinstance(self.fake, FakeWooCommerce)
         self.shelf = {"CUP": 20, "TEA": 20}
         self.skus = ["CUP", "TEA"]
         self.unshipped = {}  # by order, its units by SKU
         self.returnable = []  # (order, SKU) of shipped units
-        self.reported_later = []
+        self.reported_later = []  # the same, until the next review
+        self.unreserved = set()  # (order, SKU) of units that the shop did not count at the checkout
         self.trace = []
         self.done = Counter()
         self.taken = {"CUP", "TEA"}  # the SKUs that the connector knew at the last review
@@ -74,6 +77,11 @@ class StockHistory:
     def needed(self, sku):
         return sum(units.get(sku, 0) for units in self.unshipped.values())
 
+    def to_offer(self, sku):
+        """An unpaid order that the shop has not deducted reserves nothing."""
+        keys = [key for key in self.unshipped if self.shop.id(key) or (key, sku) not in self.unreserved]
+        return self.shelf[sku] - sum(self.unshipped[key].get(sku, 0) for key in keys)
+
     def for_sale(self):
         """Customers buy only what is there, so that a shortage is no part of these histories."""
         return [sku for sku in self.skus if sku not in self.shelf or self.shelf[sku] - self.needed(sku) >= 3]
@@ -84,6 +92,7 @@ class StockHistory:
         units = {self.choose(self.for_sale()): self.rng.randint(1, 3) for _ in range(2)}
         key = self.fake.checkout(units, paid=self.rng.random() < 0.7)
         self.unshipped[key] = units
+        self.unreserved |= {(key, sku) for sku in units if self.is_woocommerce and sku not in self.shelf}
         return key, units
 
     def pay(self):
@@ -241,4 +250,4 @@ class StockHistory:
             assert not stock.backordered, f"an order waits for {sku}"
             if stock.is_tracked:
                 assert stock.on_hand == self.shelf[sku], f"{sku} has {stock.on_hand}, not {self.shelf[sku]}"
-                assert self.fake.available(sku) == self.shelf[sku] - self.needed(sku), f"the shop misstates {sku}"
+                assert self.fake.available(sku) == self.to_offer(sku), f"the shop misstates {sku}"
