@@ -160,6 +160,9 @@ class ShopStore(Protocol):
     def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
         """Return the stored deductions of these orders."""
 
+    def latest_order(self, shop: str) -> str | None:
+        """Return the highest of the shop's order IDs that have stored deductions."""
+
     def save_stock(self, shop: str, rows: Collection[ShopStockRow], deductions: Deductions, guard: Guard) -> None:
         """Store both in one transaction."""
 

@@ -21,7 +21,8 @@ from orderwright.application.leases.manager import Lease
 from orderwright.application.ports.shop_store import ShopOrderRow, ShopStockRow, ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops import stock_figures as figures
-from orderwright.application.shops.api import OrderSnapshot, Product, ShopApi
+from orderwright.application.shops.api import OrderSnapshot, Product
+from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.pass_report import Entry
 from orderwright.application.shops.saleable_stock import SaleableStock, SkuStock
 from orderwright.application.shops.stock_commands import AdjustAsTyped, SetTracking
@@ -61,7 +62,7 @@ class StockFollower:
 
     name: str
     settings: ShopSettings
-    api: ShopApi
+    calls: ShopCalls
     saleable: SaleableStock
     handler: CommandHandler
     store: ShopStore
@@ -100,7 +101,9 @@ class StockFollower:
         compared = confirmed.difference(switched)
         for batch in batches(self._switches(current, switched, stock, self.store.units()), BATCH_SIZE):
             self._switch(current, batch, listed_at)
+        self._save(current)
         self._compare_figures(current, compared, stock, listed_at)
+        self._check_shop_restore(current, stock)
         self._save(current)
         self._book_typed(current)
         return current
@@ -151,7 +154,7 @@ class StockFollower:
             if not row.is_counted:
                 row = replace(row, is_counted=True, is_new=not is_first)
             is_edit_possible = row.expected is not None and figure - row.expected != row.writing
-            lag = self.api.listing_lag * is_edit_possible
+            lag = self.calls.api.listing_lag * is_edit_possible
             if figures.agrees(row, figure):
                 row = figures.accepted(row, figure, current.history)
             elif has_unread:
@@ -181,7 +184,7 @@ class StockFollower:
         units: Iterable[tuple[str, ShopOrderRow]],
     ) -> Iterator[SetTracking]:
         """Yield the commands that start or stop the tracking of these SKUs."""
-        in_orders = self._deducted_on_shelf(units) if skus and not self.api.stock_includes_orders else Counter()
+        in_orders = self._deducted_on_shelf(units) if skus and not self.calls.api.stock_includes_orders else Counter()
         for sku in sorted(skus):
             product = current.products[sku]
             warehouse = stock[sku].untracked_at() or self._warehouse(stock[sku])
@@ -289,6 +292,16 @@ class StockFollower:
             elif row.writing:  # the shop may still execute it
                 continue
             current.put(figures.accepted(row, figure, current.history))
+
+    def _check_shop_restore(self, current: Round, stock: Mapping[str, SkuStock]) -> None:
+        """List the typed changes instead of booking them, if the shop has lost the latest order that it once had."""
+        typed = [row for row in current.changed.values() if row.unbooked]
+        latest = self.store.latest_order(self.name) if typed else None
+        if latest is None or self.calls.call(lambda: self.calls.api.read([latest])):
+            return
+        doubt = "the shop no longer has its latest order, and may have been restored"
+        for row in typed:
+            current.put(self._listed(current, replace(row, unbooked=0), stock[row.sku], row.unbooked, doubt))
 
     def _doubt(self, stock: SkuStock, difference: int, unpublished: int) -> str:
         """Return why a typed change cannot just be booked. `unpublished` is the change that we have yet to write."""

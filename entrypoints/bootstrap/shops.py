@@ -65,7 +65,7 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
     follower = gate = None
     if shop.follow_stock:
         follower = StockFollower(
-            name=name, settings=shop, api=api, saleable=saleable, handler=handler, store=store.shops
+            name=name, settings=shop, calls=calls, saleable=saleable, handler=handler, store=store.shops
         )
         gate = None if dry_run else ImportGate(saleable, api.stock_includes_orders)
     queue = OrderQueue(

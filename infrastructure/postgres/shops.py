@@ -97,6 +97,9 @@ class PostgresShops:
     def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
         return dict(self._run("deductions", shop=shop, ids=list(ids)))
 
+    def latest_order(self, shop: str) -> str | None:
+        return next((key for (key,) in self._run("latest_order", shop=shop)), None)
+
     def save_stock(self, shop: str, rows: Collection[ShopStockRow], deductions: Deductions, guard: Guard) -> None:
         arguments = {"shop": shop, "rows": Jsonb(msgspec.to_builtins(list(rows))), "deductions": Jsonb(deductions)}
         with self._database.connection() as connection, transaction(connection):

@@ -130,6 +130,10 @@ ON CONFLICT (sku, shop) DO UPDATE SET state = excluded.state
 SELECT d.shop_order_id, d.units FROM shop_deductions d
 WHERE d.shop = %(shop)s AND d.shop_order_id = ANY (%(ids)s::text[])
 
+-- name: latest_order
+SELECT d.shop_order_id FROM shop_deductions d WHERE d.shop = %(shop)s
+ORDER BY length(d.shop_order_id) DESC, d.shop_order_id DESC LIMIT 1
+
 -- name: save_deductions
 INSERT INTO shop_deductions (shop, shop_order_id, units)
 SELECT %(shop)s, d.key, d.value FROM jsonb_each(%(deductions)s) AS d

@@ -216,6 +216,19 @@ def test_after_a_restore_a_difference_is_listed_until_the_product_is_counted(con
     assert (shop.fake.available("CUP"), shop.fake.available("TEA")) == (18, 18)
 
 
+@woocommerce
+def test_the_units_that_a_restore_of_the_shop_puts_back_are_not_booked(connect):
+    shop = connect(**FOLLOW)
+    shop.order({"TEA": 1})
+    lost = shop.order({"CUP": 3})
+    follow(shop)
+    del shop.fake.orders[int(lost)]
+    shop.fake.type_stock("CUP", 20)
+    follow(shop)
+    assert (on_hand(shop, "CUP"), shop.fake.available("CUP")) == (20, 17)
+    assert "may have been restored" in doubts(shop)[0]
+
+
 def test_a_figure_that_is_typed_into_a_bundle_asks_for_a_count_of_a_component(connect):
     shop = connect(**FOLLOW)
     shop.pipeline.client.set_bundle("SET", [BundleComponent(sku="CUP", quantity=2)])

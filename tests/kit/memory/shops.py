@@ -87,6 +87,9 @@ class MemoryShops:
     def deductions(self, _shop, ids):
         return {key: self._deductions[key] for key in ids if key in self._deductions}
 
+    def latest_order(self, _shop):
+        return max(self._deductions, key=int, default=None)
+
     def save_stock(self, _shop, rows, deductions, _guard):
         self._stock |= {row.sku: row for row in rows}
         self._deductions |= deductions

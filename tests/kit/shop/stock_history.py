@@ -238,7 +238,7 @@ class StockHistory:
                 self.shop.advance(1)
                 count = c.CountStock(self.warehouse, row.sku, self.shelf[row.sku], packed_included=True, confirm=True)
                 self.shop.pipeline.client.execute(count)
-        self.catch_up()
+                self.catch_up()
         self.taken = set(self.skus)
         self.typed = set()
         self.has_delayed_write = False
