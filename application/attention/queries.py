@@ -239,6 +239,10 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         shop_order_id = row.key.removeprefix(f"shop-{row.subject}-")
         names = (ActionName.IMPORT_SHOP_ORDER, ActionName.IGNORE_SHOP_ORDER)
         actions = tuple(Action(name, service=row.subject, item=shop_order_id) for name in names)
+    elif kind is Kind.SHOP_SYNC and row.step == "restock":
+        advice = "Restock the goods if they are back and sellable. Otherwise count them, which also ends this item."
+        shop_order_id = row.key.removeprefix(f"shop-{row.subject}-")
+        actions = (Action(ActionName.RESTOCK_SHOP_ORDER, service=row.subject, item=shop_order_id),)
     elif kind is Kind.SHOP_SYNC:
         advice = (
             "Fix the cause; Orderwright then tries again. If you ship the order by hand, first complete it in the "

@@ -31,6 +31,8 @@ class ShopOrderRow:
     - `problem`: why the order needs attention, or empty.
     - `decision`: for an order from before the start date, `pending` once it was listed, then `import` or `ignore`.
     - `number`: the number by which the shop knows an imported order, if that is not its ID.
+    - `listed_restock`: the time of the latest return that the shop has restocked, if `problem` asks to confirm it.
+    - `confirmed_restock`: an operator has confirmed the returns up to this time. `save` never changes it.
     """
 
     shop_order_id: str
@@ -44,6 +46,8 @@ class ShopOrderRow:
     problem: str = ""
     decision: str = ""
     number: str = ""
+    listed_restock: datetime | None = None
+    confirmed_restock: datetime | None = None
 
 
 class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -129,6 +133,9 @@ class ShopStore(Protocol):
 
         The rows lose their problem and become due. Without `ids`, this concerns all rows that have a problem.
         """
+
+    def confirm_restock(self, shop: str, shop_order_id: str) -> bool:
+        """Confirm a row's `listed_restock`, and return whether it had one. The row loses its problem and becomes due."""
 
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
         """Return due rows: imported orders first, then the oldest."""

@@ -38,8 +38,9 @@ class Shipment:
 class CounterMovement(NamedTuple):
     """Units that the shop sold at its counter, as a negative `quantity`, or put back into its stock.
 
-    `id` is unique in the shop and never changes. `needs_count` marks a restock that only a stock count can confirm,
-    such as the return of a parcel. The connector ignores such a restock if the order was imported.
+    `id` is unique in the shop and never changes. `needs_count` marks a restock whose goods may not be back, such as the
+    return of a parcel. The connector ignores such a restock if the order was imported. If it `can_be_undone` in the
+    shop, only a stock count confirms it.
     """
 
     id: str
@@ -47,6 +48,7 @@ class CounterMovement(NamedTuple):
     quantity: int
     at: datetime
     needs_count: bool = False
+    can_be_undone: bool = False
 
 
 class RefundLine(NamedTuple):

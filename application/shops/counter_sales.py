@@ -29,10 +29,14 @@ RETRY_DELAY = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CounterSales:
-    """The counter of the shop `name`. It sells from `warehouse`, or else from the only warehouse that has the SKU."""
+    """The counter of the shop `name`. It sells from `warehouse`, or else from the only warehouse that has the SKU.
+
+    The return of a parcel that Orderwright has not shipped needs an operator's confirmation, unless it `trusts_restocks`.
+    """
 
     name: str
     warehouse: str
+    trusts_restocks: bool
     handler: CommandHandler
     store: ShopStore
     dry_run: bool
@@ -44,15 +48,21 @@ class CounterSales:
             return outcome
         row = outcome.row
         booked = []
+        unconfirmed = []
         unbooked = Counter[str]()
         for movement in self._without_bundles(order.counter_movements, since=cursor.connected_at):
             if movement.needs_count and row.order_id:  # the imported order gets a return instead
                 continue
             cause = "sold at the counter" if movement.quantity < 0 else "restocked"
             description = f"{abs(movement.quantity)} x {movement.sku} {cause}"
+            is_confirmed = self.trusts_restocks or bool(row.confirmed_restock and movement.at <= row.confirmed_restock)
+            needs_count = movement.needs_count and (movement.can_be_undone or not is_confirmed)
             try:
-                is_new = self._adjust(movement, outcome.label)
+                is_new = self._adjust(movement._replace(needs_count=needs_count), outcome.label)
             except CommandRefused as refusal:
+                if isinstance(refusal, _Unconfirmed) and not movement.can_be_undone:
+                    unconfirmed.append(movement)
+                    continue
                 problem = f"has {description}, but {refusal.reason}"
                 row = replace(row, problem=f"Order {outcome.label} of the shop {self.name} {problem}")
                 delay = min(outcome.delay or RETRY_DELAY, RETRY_DELAY)
@@ -63,6 +73,13 @@ class CounterSales:
                 booked.append(description)
             if is_new and self.dry_run:
                 unbooked[movement.sku] -= movement.quantity
+        if unconfirmed and not row.problem:
+            returned = sum((Counter({movement.sku: movement.quantity}) for movement in unconfirmed), Counter[str]())
+            goods = ", ".join(f"{quantity} x {sku}" for sku, quantity in returned.items())
+            problem = f"has {goods} restocked after a return, but Orderwright did not ship it"
+            row = replace(row, problem=f"Order {outcome.label} of the shop {self.name} {problem}")
+            row = replace(row, listed_restock=max(movement.at for movement in unconfirmed))
+            outcome = replace(outcome, action="problem", detail=problem, delay=RETRY_DELAY)
         if booked and outcome.action in {None, "skip"}:
             outcome = replace(outcome, action="stock", detail=", ".join(booked))
         off_sale = Counter(row.uncounted) + +unbooked  # the unary plus omits restocks, whose counts are negative
@@ -104,6 +121,10 @@ class CounterSales:
         return self.handler.execute(allowed[0], actor=actor, dry_run=self.dry_run).status is Status.APPLIED
 
 
+class _Unconfirmed(CommandRefused):
+    """Nobody has confirmed that the goods of a restock are back."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class _AdjustForCounter(AdjustStock):
     """An adjustment with the time of its movement, so that a count which is entered late treats it correctly."""
@@ -127,7 +148,7 @@ class _AdjustForCounter(AdjustStock):
         if is_retracked or not stock.is_tracked:
             return [StockPlan()]
         if command.movement.needs_count:
-            raise CommandRefused("the order was never imported. Record a stock count of the SKU")
+            raise _Unconfirmed("the order was never imported. Record a stock count of the SKU")
         for event in later_events:
             if isinstance(event, stocks.StockAdjusted) and event.quantity * command.quantity > 0:  # the same sign
                 is_manual = event.reason != count_stock.REASON and not event.by.startswith("shop:")

@@ -46,3 +46,10 @@ def decide(store: ShopStore, shop: str, ids: Sequence[str] | None, decision: str
     for key in decided:
         log.info("an operator decided on an older order", shop=shop, shop_order_id=key, action=decision, who=actor)
     return decided
+
+
+def confirm_restock(store: ShopStore, shop: str, shop_order_id: str, *, actor: str) -> None:
+    """Let the connector add the listed return of an order that was never imported. Raises `CommandRefused`."""
+    if not ((shop + shop_order_id).isprintable() and store.confirm_restock(shop, shop_order_id)):
+        raise CommandRefused(f"the order with the ID {shop_order_id[:40]!a} has no return that awaits a restock")
+    log.info("an operator restocked the return of an older order", shop=shop, shop_order_id=shop_order_id, who=actor)

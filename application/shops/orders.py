@@ -352,6 +352,7 @@ class ShopOrders:
         return replace(
             row,
             failures=0,
+            listed_restock=None,
             uncounted=dict(+Counter(uncounted)) if order and order.status not in _FINAL else {},
             included=dict(+Counter(order.reserved)) if order and self._stock_includes_orders else {},
         )

@@ -59,7 +59,12 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         other_shops=runtime.settings.shops.keys() - {name},
     )
     counter = CounterSales(
-        name=name, warehouse=shop.counter_warehouse, handler=handler, store=store.shops, dry_run=dry_run
+        name=name,
+        warehouse=shop.counter_warehouse,
+        trusts_restocks=shop.follow_stock,
+        handler=handler,
+        store=store.shops,
+        dry_run=dry_run,
     )
     saleable = _saleable(runtime)
     follower = gate = None

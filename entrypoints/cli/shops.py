@@ -158,6 +158,19 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     cli.echo(f"disconnected the shop {shop}")
 
 
+@command(app, "restock")
+def restock_older(
+    cli: Cli, shop: Shop, shop_order_id: Annotated[str, typer.Argument(metavar="ID", help="the shop's own ID")]
+) -> None:
+    """Restock the listed return of an order that was never imported, at the connector's next pass."""
+    from orderwright.application.shops import older_orders
+    from orderwright.entrypoints.bootstrap import shops
+
+    with cli.runtime() as runtime:
+        older_orders.confirm_restock(shops.progress(runtime), shop, shop_order_id, actor=cli.actor)
+    cli.echo("the next pass restocks the return")
+
+
 def _decide(cli: Cli, shop: str, ids: list[str] | None, decision: str, *, every: bool) -> int:
     from orderwright.application.shops import older_orders
     from orderwright.entrypoints.bootstrap import shops

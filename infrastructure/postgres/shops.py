@@ -56,6 +56,9 @@ class PostgresShops:
         keys = None if ids is None else [*ids]
         return [key for (key,) in self._run("decide", shop=shop, ids=keys, decision=decision, earlier=[*earlier])]
 
+    def confirm_restock(self, shop: str, shop_order_id: str) -> bool:
+        return bool(self._run("confirm_restock", shop=shop, id=shop_order_id))
+
     def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
         """Implement `EventStore.orders_with_shop_numbers`."""
         return self._run("numbered", numbers=list(numbers))

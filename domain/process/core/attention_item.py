@@ -86,6 +86,7 @@ class ActionName(StrEnum):
     OPEN_IN_SHOP = auto()
     IMPORT_SHOP_ORDER = auto()
     IGNORE_SHOP_ORDER = auto()
+    RESTOCK_SHOP_ORDER = auto()
     RUN_DOCTOR = auto()
 
 
@@ -359,6 +360,7 @@ _COMMANDS = {
     ActionName.OPEN_IN_SHOP: "orders show {order}",
     ActionName.IMPORT_SHOP_ORDER: "shops import {service} {item}",
     ActionName.IGNORE_SHOP_ORDER: "shops ignore {service} {item}",
+    ActionName.RESTOCK_SHOP_ORDER: "shops restock {service} {item}",
     ActionName.RUN_DOCTOR: "doctor",
 }
 

@@ -248,6 +248,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.OPEN_IN_SHOP: ("open_in_shop", "Open in the shop", "order"),
     ActionName.IMPORT_SHOP_ORDER: ("import_shop_order_form", "Import", "shop_order"),
     ActionName.IGNORE_SHOP_ORDER: ("ignore_shop_order_form", "Ignore", "shop_order"),
+    ActionName.RESTOCK_SHOP_ORDER: ("restock_shop_order_form", "Restock", "shop_order"),
     ActionName.RUN_DOCTOR: _VIEW_PIPELINE,
 }
 """The route, the title and the key in `_targets` of each action's button."""

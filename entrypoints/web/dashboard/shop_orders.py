@@ -6,6 +6,7 @@ from orderwright.application.shops import older_orders
 from orderwright.application.shops.accept_lines import AcceptShopLines, Difference
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.shops.changes import goods_to_ship, open_conflicts
+from orderwright.domain.stored_text import stored_text
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
@@ -53,7 +54,23 @@ def decide_on_older_order(decision: str, context: RequestContext, shop: str, sho
     return Redirect("The order will be imported shortly." if is_import else "The order is ignored.", "attention")
 
 
+def restock_form(name: str, context: RequestContext, shop: str, shop_order_id: str) -> Page:
+    """Ask whether the returned goods of an order that was never imported are back."""
+    is_valid = (shop + shop_order_id).isprintable()
+    rows = context.runtime.storage.store().shops.rows(shop, [shop_order_id]) if is_valid else ()
+    if not (rows and rows[0].problem and rows[0].listed_restock):
+        raise CommandRefused("this order of the shop has no return that awaits a restock, so nothing was changed")
+    return Page(f"forms/{name}.html", {"problem": stored_text(rows[0].problem)})
+
+
+def restock(context: RequestContext, shop: str, shop_order_id: str) -> Redirect:
+    """Store the confirmation, on which the connector acts."""
+    older_orders.confirm_restock(context.runtime.storage.store().shops, shop, shop_order_id, actor=context.user.actor)
+    return Redirect("The goods will be restocked shortly.", "attention")
+
+
 ROUTES = (
+    *action_routes("/restock-shop-order/<shop>/<shop_order_id>", "restock_shop_order", restock, restock_form),
     *action_routes("/accept-shop-lines/<key:order_id>", "accept_shop_lines", accept, accept_form),
     *action_routes(
         "/import-shop-order/<shop>/<shop_order_id>",

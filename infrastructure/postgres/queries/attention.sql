@@ -86,7 +86,8 @@ WHERE q.local > 0 AND q.up_to_here > supply.units
 
 -- name: shop_items
 SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order_id AS key, o.problem_since AS since,
-    o.problem, o.shop, CASE o.order_id WHEN '' THEN o.decision ELSE '' END AS decision
+    o.problem, o.shop,
+    CASE WHEN o.listed_restock IS NOT NULL THEN 'restock' WHEN o.order_id = '' THEN o.decision ELSE '' END AS decision
 FROM shop_orders o WHERE o.problem_since IS NOT NULL
 
 -- name: count_requests

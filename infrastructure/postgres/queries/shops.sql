@@ -45,6 +45,13 @@ WHERE o.shop = %(shop)s AND o.order_id = '' AND o.decision = ANY (%(earlier)s::t
   AND (o.shop_order_id = ANY (%(ids)s::text[]) OR (%(ids)s::text[] IS NULL AND o.problem_since IS NOT NULL))
 RETURNING o.shop_order_id
 
+-- name: confirm_restock
+UPDATE shop_orders o
+SET confirmed_restock = o.listed_restock, listed_restock = NULL, problem = '', problem_since = NULL,
+    due_at = clock_timestamp()
+WHERE (o.shop, o.shop_order_id) = (%(shop)s, %(id)s) AND o.problem <> '' AND o.listed_restock IS NOT NULL
+RETURNING o.shop_order_id
+
 -- name: numbered
 -- The first comparison uses the index `shop_orders_by_number`.
 SELECT n.number, o.order_id FROM unnest(%(numbers)s::text[]) AS n(number) CROSS JOIN LATERAL (
@@ -86,7 +93,7 @@ WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.shop = %(
 
 -- name: columns
 o.shop_order_id, o.order_id, o.due_at, o.failures, o.writing, o.writing_until, o.uncounted, o.included, o.problem,
-    o.decision, o.number
+    o.decision, o.number, o.listed_restock, o.confirmed_restock
 
 -- name: rows
 SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.shop_order_id = ANY (%(ids)s::text[])
@@ -96,6 +103,7 @@ UPDATE shop_orders o
 SET order_id = %(order_id)s, failures = %(failures)s, writing = %(writing)s, writing_until = %(writing_until)s,
     uncounted = %(uncounted)s, included = %(included)s, is_unread = o.is_unread AND %(failures)s > 0,
     decision = CASE WHEN o.decision IN ('', 'pending') THEN %(decision)s ELSE o.decision END, number = %(number)s,
+    listed_restock = %(listed_restock)s,
     problem = %(problem)s, problem_since = CASE WHEN %(problem)s <> '' THEN coalesce(o.problem_since, clock_timestamp()) END,
     due_at = CASE WHEN o.due_at > %(due_at)s AND o.due_at <= clock_timestamp() AND %(failures)s = 0 THEN o.due_at
         ELSE clock_timestamp() + %(delay)s::interval END

@@ -87,7 +87,7 @@ def snapshot(
         result = replace(result, reserved=reserved, deducted=reserved)
         result = replace(result, **_lines_and_refunds(source, kinds, related))
         result = replace(result, shipments=[*result.shipments, *_staff_shipments(source, related)])
-        result = replace(result, counter_movements=list(_counter_movements(source, result, related)))
+        result = replace(result, counter_movements=list(_counter_movements(source, result)))
     except CommandRefused as error:
         exported.problem = error
         if status in {"open", "completed"}:  # otherwise the missing lines would look like an edit that removed them
@@ -179,24 +179,35 @@ def _staff_shipments(order: JsonObject, related: Related) -> list[Shipment]:
     return [shipment for shipment in found if shipment]
 
 
-def _counter_movements(order: JsonObject, read: OrderSnapshot, related: Related) -> Iterator[CounterMovement]:
+def _counter_movements(order: JsonObject, read: OrderSnapshot) -> Iterator[CounterMovement]:
     """Yield the goods of a completed order that had no way to ship, and the restocks of any completed order."""
     if not order.text("date_completed_gmt") or read.status == "ignored":
         return
     has_address = any(order.child(name).text("address_1", "address_2", "city") for name in ("shipping", "billing"))
     is_counter_sale = not (has_address or order.array("shipping_lines") or read.shipments)
-    refunds = related("refunds") if read.restocked else []
-    restocked_at = max((_time(refund.text("date_created_gmt")) for refund in refunds), default=read.updated_at)
+    restocked_at = max((refund.at for refund in read.refunds), default=read.updated_at)
     for line in read.lines:
         name = f"{read.id}-{line.id}"
         restocked = min(read.restocked.get(line.id, 0), line.quantity)
         if is_counter_sale:
             yield CounterMovement(name, line.sku, -line.quantity, read.created_at)
         for unit in range(restocked):  # the shop records only their total, so each unit has its own ID
-            yield CounterMovement(f"{name}-{unit}", line.sku, 1, restocked_at, needs_count=not is_counter_sale)
-        if is_counter_sale and read.status == "cancelled" and line.quantity > restocked:  # which staff can undo
+            at = restocked_at if is_counter_sale else _refunded_at(read, line.id, unit) or restocked_at
+            yield CounterMovement(f"{name}-{unit}", line.sku, 1, at, needs_count=not is_counter_sale)
+        if is_counter_sale and read.status == "cancelled" and line.quantity > restocked:
             rest = line.quantity - restocked
-            yield CounterMovement(f"{name}-cancelled", line.sku, rest, read.updated_at, needs_count=True)
+            yield CounterMovement(
+                f"{name}-cancelled", line.sku, rest, read.updated_at, needs_count=True, can_be_undone=True
+            )
+
+
+def _refunded_at(read: OrderSnapshot, line_id: str, unit: int) -> datetime | None:
+    """Return when a line's unit, counted from 0, was refunded. A later refund must not make an old restock look new."""
+    for refund in read.refunds:
+        unit -= refund.lines[line_id].quantity if line_id in refund.lines else 0
+        if unit < 0:
+            return refund.at
+    return None
 
 
 def _reserved(order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> dict[str, int]:

@@ -5,7 +5,9 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.bundles.models import BundleComponent
+from orderwright.application.shops.older_orders import confirm_restock
 from orderwright.commands import AdjustStock, CountStock
+from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.connected import STAFF
 
 only_shopify = pytest.mark.parametrize("platform", ["shopify"])
@@ -143,6 +145,33 @@ def test_a_restock_of_an_order_that_was_never_imported_is_listed_until_staff_cou
     count(shop, 21)
     assert on_sale(shop) == 21
     assert shop.problems() == []
+
+
+def test_each_return_of_an_order_that_was_never_imported_is_restocked_once_staff_confirm_it(connect):
+    shop = open_shop(connect, start=False)
+    order = shop.fake.checkout({"CUP": 3})
+    shop.fake.ship(order)
+    assert on_sale(shop) == 20
+    for quantity, expected in ((2, 22), (1, 23)):
+        shop.fake.refund(order, {"CUP": quantity})
+        assert on_sale(shop) == expected - quantity
+        [item] = shop.items(order)
+        assert f"has {quantity} x CUP restocked after a return" in item.problem
+        assert item.command == f"orderwright shops restock main {order}"
+        confirm_restock(shop.connector.store, "main", order, actor="staff")
+        assert (on_sale(shop), shop.problems()) == (expected, [])
+    with pytest.raises(CommandRefused, match="no return that awaits a restock"):
+        confirm_restock(shop.connector.store, "main", order, actor="staff")
+
+
+def test_the_return_of_an_order_that_was_never_imported_needs_no_step_if_restocks_are_trusted(connect):
+    shop = open_shop(connect, start=False, follow_stock=True)
+    order = shop.fake.checkout({"CUP": 2})
+    shop.fake.ship(order)
+    shop.fake.refund(order, {"CUP": 1})  # the opening stock includes this unit
+    assert on_sale(shop) == 20
+    shop.fake.refund(order, {"CUP": 1})
+    assert (on_sale(shop), on_sale(shop), shop.problems()) == (21, 21, [])
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])

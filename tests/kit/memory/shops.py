@@ -49,6 +49,13 @@ class MemoryShops:
             self.all[row.shop_order_id] = replace(row, decision=decision, problem="", due_at=self._store.now())
         return [row.shop_order_id for row in rows]
 
+    def confirm_restock(self, shop, shop_order_id):
+        rows = [row for row in self.rows(shop, [shop_order_id]) if row.problem and row.listed_restock]
+        for row in rows:
+            confirmed = replace(row, confirmed_restock=row.listed_restock, listed_restock=None, problem="")
+            self.all[shop_order_id] = replace(confirmed, due_at=self._store.now())
+        return bool(rows)
+
     def wake_problems(self, shop):
         for row in [row for row in self.all.values() if row.due_at and (row.problem or row.failures)]:
             self.wake(shop, row.shop_order_id)
