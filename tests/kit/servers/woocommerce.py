@@ -48,7 +48,8 @@ class FakeWooCommerce(FakeShop):
     """`orders` and `products` hold the resources by their numeric ID, and `options` the shop's settings.
 
     `gateway` chooses the outcome of each refund through the API. `ledger` has the cents that the payment provider has
-    paid back by order, also those of which the shop knows nothing. `refund_requests` has the bodies of those requests.
+    paid back by order, also those of which the shop knows nothing. `refund_requests` has the bodies of the API's requests,
+    and `paid_through_api` their payments by order, each with whether the shop learned of it.
 
     As in a new shop, both emails are on. For `emails = "orderwright"`, set `options[COMPLETED_EMAIL] = "no"`.
     """
@@ -70,6 +71,7 @@ class FakeWooCommerce(FakeShop):
         self._ids, self._skus, self._prices, self._emails = count(11), {}, {}, defaultdict(int)
         self.gateway = lambda: "pays"
         self.ledger, self.refund_requests, self._gateway_calls = defaultdict(list), [], []
+        self.paid_through_api = defaultdict(list)
         self._line_skus, self._before_trash = {}, {}
 
     def settings(self):
@@ -494,6 +496,7 @@ class FakeWooCommerce(FakeShop):
     def _call_gateway(self, order, refund, body, outcome):
         if outcome.startswith("pays"):
             self.ledger[order["id"]].append(_cents(refund["amount"]))
+            self.paid_through_api[order["id"]].append((_cents(refund["amount"]), outcome in {"pays", "pays_late"}))
         if outcome.endswith("php_ends"):
             return 200
         if outcome not in {"pays", "pays_late"}:

@@ -1,6 +1,7 @@
 """A `ConnectedShop` without PostgreSQL. The real connector and adapter work on the in-memory `Shop`."""
 
 from contextlib import closing
+from copy import deepcopy
 from datetime import timedelta
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -26,20 +27,41 @@ _BREAKERS = SimpleNamespace(**dict.fromkeys(["set_limits", "refresh", "limited",
 
 
 class ConnectedMemoryShop(ConnectedShop):
-    """Of the settings, only `STAFF` has an effect. It has no backups, SQL, leases or circuit breakers."""
+    """Of the settings, only `STAFF` has an effect. It has no SQL, leases or circuit breakers."""
 
     def __init__(self, fake, stack):
         self.fake, self.start, self._stack = fake, fake.now - timedelta(minutes=1), stack
 
     def open(self, settings, options):
         policy = STAFF_SHIP if STAFF.items() <= settings.items() else Policy()
-        self.memory = memory = self._stack.enter_context(closing(Shop(policy, ["north"])))
+        self.memory = self._stack.enter_context(closing(Shop(policy, ["north"])))
+        self.memory.store.clock.now = self.fake.now
+        self.options = options
+        self._connect()
+
+    def back_up(self):
+        store = self.memory.store
+        progress = {name: value for name, value in vars(store.shops).items() if name != "_store"}
+        return self.memory.back_up(), deepcopy(progress), store.open_feed().checkpoint("")
+
+    def restore(self, backup, *, is_detected=True):
+        """Without `is_detected`, nothing tells Orderwright of the restore, as with a disk snapshot."""
+        events, progress, position = backup
+        self.memory.restore(events, after=timedelta(minutes=10))
+        if not is_detected:
+            self.memory.store.restore = None
+        self._connect()
+        vars(self.memory.store.shops).update(deepcopy(progress))
+        self.memory.store.open_feed().create_subscription("", position)
+        self.work()
+
+    def _connect(self):
+        memory = self.memory
         store = memory.store
-        store.clock.now = self.fake.now
         store.shops = MemoryShops(store)
         feed = _Feed(store)
         store.open_feed = lambda: feed
-        values = {"warehouses": [{"id": "north"}], "shops": {"main": self.fake.settings() | options}}
+        values = {"warehouses": [{"id": "north"}], "shops": {"main": self.fake.settings() | self.options}}
         self.runtime = SimpleNamespace(
             settings=Settings.model_validate(values),
             gateway=SimpleNamespace(refuse_harmful_simulation=_nothing),

@@ -21,7 +21,7 @@ from orderwright.domain.values import by_line
 from orderwright.entrypoints.bootstrap import shops
 from tests.kit.clerk import Facts
 from tests.kit.servers.fake_shop import NotPossible
-from tests.kit.servers.woocommerce import FakeWooCommerce
+from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES, FakeWooCommerce
 
 PRICES = {"CUP": 995, "TEA": 499, "JUG": 1250, "SHIRT-M": 2000, "SHIRT-L": 2000, "SHIRT-XL": 2300, "EBOOK": 700}
 STOCKED = [sku for sku in PRICES if sku != "EBOOK"]
@@ -67,6 +67,8 @@ class History(Facts):
             self.fake.add_variant(sku, price=PRICES[sku], stock=9)
         for sku in ("JUG", *SIZES):
             shop.pipeline.receive_stock(sku, self.shelf[sku])
+        if self.is_woocommerce:
+            self.fake.gateway = lambda: rng.choice(["pays", "pays", *GATEWAY_OUTCOMES])
         shop.advance(2)
 
     def run(self, steps):
@@ -336,7 +338,11 @@ class History(Facts):
             self.trace.append(f"item: {view.order_id} {item.problem}. {item.action}")
             if item.kind is not Kind.PARCEL_CHECK:
                 self.done["items"] += 1
-            if self.follow_in_shop(order, item):
+            if item.key.startswith("shop-refunding"):
+                self.fake.finish_delayed()
+                self.shop.advance(400)
+                self.catch_up()
+            elif self.follow_in_shop(order, item):
                 self.shop.sync(stock=False)
                 self.catch_up()
                 assert item.key not in self.clerk.items(view.order_id), f"advice: the shop does not settle {item}"
@@ -452,7 +458,9 @@ class History(Facts):
     def net_payment(self, order):
         """Return what the customer has paid and will not get back."""
         if self.is_woocommerce:
-            refunded = sum(_cents(refund["amount"]) for refund in self.fake.refunds[int(order.id)])
+            listed = [refund for refund in self.fake.refunds[int(order.id)] if not _is_unpaid_request(refund)]
+            refunded = sum(_cents(refund["amount"]) for refund in listed)
+            refunded += sum(amount for amount, is_listed in self.fake.paid_through_api[int(order.id)] if not is_listed)
         else:
             refunded = order.paid - self.fake.orders[order.id].refundable
         return order.paid - refunded - order.repaid
@@ -480,11 +488,22 @@ class History(Facts):
     def check_owed(self, order):
         """Check the debts, unless their advice says that refunds are unknown."""
         debts = [item for item in self.shop.items(order.id) if item.kind is Kind.MONEY_OWED]
-        owed = sum(item.amount.amount for item in debts if "only what is still due" not in item.action)
+        doubts = ("only what is still due", "did not confirm a refund", "Do not pay it yourself")
+        owed = sum(item.amount.amount for item in debts if not any(doubt in item.action for doubt in doubts))
         limit = max(0, self.net_payment(order))
         if self.is_woocommerce and "set_quantity before the import" in order.tags:  # a documented limit
             limit += max(0, _value(order.most_wanted) + SHIPPING - order.paid)
         assert owed <= limit + ROUNDING, f"{order.id} owes money that the shop does not have"
+
+    def check_sent_refunds(self, order):
+        """The connector repeats no request, and refunds only goods that were removed in Orderwright and do not ship."""
+        reasons = [body["reason"] for body in self.fake.refund_requests]
+        assert len(set(reasons)) == len(reasons), "a refund request was repeated"
+        if sent := sum(amount for amount, _ in self.fake.paid_through_api[int(order.id)]):
+            kept = self.kept(order) - order.returned
+            price = _value(kept) + (SHIPPING if kept else 0) - order.waived
+            is_unknown = "set_quantity before the import" in order.tags  # a documented limit
+            assert sent + price <= order.paid + ROUNDING or is_unknown, f"{order.id} was refunded twice"
 
     def finish(self):
         self.review()
@@ -492,6 +511,8 @@ class History(Facts):
         self.shop.sync()
         for order in self.orders:
             self.check_order(order)
+            if self.is_woocommerce:
+                self.check_sent_refunds(order)
         self.check_stock()
         assert [entry for entry in self.shop.sync() if entry.action not in {"skip", "problem"}] == []
 
@@ -559,6 +580,10 @@ class History(Facts):
 
 def _goods(units):
     return Counter({sku: count for sku, count in units.items() if sku in STOCKED})
+
+
+def _is_unpaid_request(refund):
+    return refund["reason"].startswith("Orderwright") and not refund["refunded_payment"]
 
 
 def _value(units):

@@ -1,14 +1,16 @@
-"""Run the random histories of `tests/kit/shop/shop_history.py` against each platform.
+"""Run the random histories of `shop_history.py` and `return_history.py` in `tests/kit/shop` against each platform.
 
 `ORDERWRIGHT_TEST_SHOP_HISTORIES=500` tries more seeds in memory.
 """
 
 import os
+from collections import Counter
 from random import Random
 
 import pytest
 
 from tests.kit.shop.connected import STAFF
+from tests.kit.shop.return_history import ReturnHistory
 from tests.kit.shop.shop_history import SAFETY_STOCK, History
 
 LAST_SEED = int(os.environ.get("ORDERWRIGHT_TEST_SHOP_HISTORIES", "0"))
@@ -25,13 +27,29 @@ def test_both_sides_agree_on_postgresql(connect, platform, seed):
     run(connect, platform, seed)
 
 
+@pytest.mark.parametrize("seed", SEEDS)
+def test_each_refund_is_paid_once_and_each_unit_restocked_once(connect_in_memory, seed):
+    run_returns(connect_in_memory, seed)
+
+
+def run_returns(connect, seed):
+    """The shop's restocks are trusted in half of the histories. Four of five send refunds, if the platform can."""
+    shop = connect(settings=STAFF, include_unpaid=True, follow_stock=seed % 2 == 1, send_refunds=seed % 5 != 0)
+    history = ReturnHistory(shop, Random(seed))
+    try:
+        history.run(steps=40)
+    finally:
+        print(*history.trace, history.done, sep="\n")  # noqa: T201 - shown on failure
+
+
 def run(connect, platform, seed):
-    """Staff ship the parcels in three of four histories, and a warehouse service in the others."""
+    """Staff ship the parcels in three of four histories, and a warehouse service in the others. Half send refunds."""
     shop = connect(
         settings={} if seed % 4 == 3 else STAFF,
         publish_stock=True,
         safety_stock=SAFETY_STOCK,
         include_unpaid=platform == "woocommerce",
+        send_refunds=seed % 2 == 0,
     )
     history = History(shop, Random(seed))
     try:
@@ -60,3 +78,26 @@ def test_the_histories_catch_a_seeded_bug(connect_in_memory, platform, monkeypat
     with pytest.raises(AssertionError, match=message):  # noqa: PT012 - the first history that fails ends the search
         for seed in range(1, 80):
             run(connect_in_memory, platform, seed)
+
+
+REFUND_BUGS = {
+    "application.shops.refund_requests._status": (lambda *_: "", "was refunded twice"),
+    "application.shops.refund_requests._last_number": (
+        lambda draft, order: len(draft.view.process.shop.refund_requests) or len(order.paid_requests),
+        "was refunded twice|was repeated",  # after a restore
+    ),
+    "infrastructure.shops.woocommerce.adapter._essentials": (lambda _: [], "was refunded twice"),
+    "infrastructure.shops.woocommerce.snapshots.request_number": (lambda _: 0, "has not got its refund|twice"),
+    "application.shops.returns._not_back": (lambda _: Counter(), "stays open|differs from the shelf"),
+}
+
+
+@pytest.mark.night
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize("target", REFUND_BUGS)
+def test_the_histories_of_returns_catch_a_seeded_bug(connect_in_memory, monkeypatch, target):
+    bug, message = REFUND_BUGS[target]
+    monkeypatch.setattr(f"orderwright.{target}", bug)
+    with pytest.raises(AssertionError, match=message):  # noqa: PT012 - the first history that fails ends the search
+        for seed in range(1, 80):
+            run_returns(connect_in_memory, seed)
