@@ -10,9 +10,8 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.leases.manager import Lease
 from orderwright.application.ports.shop_store import ShopOrderRow, ShopStockRow, ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import Product, StockResult
+from orderwright.application.shops.api import WRITE_TIME, Product, StockResult
 from orderwright.application.shops.calls import ShopCalls
-from orderwright.application.shops.order_queue import WRITE_TIME
 from orderwright.application.shops.pass_report import Entry
 from orderwright.application.shops.saleable_stock import SaleableStock
 from orderwright.application.shops.stock_figures import after_write, agrees

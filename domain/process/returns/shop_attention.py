@@ -88,7 +88,8 @@ def _unpaid_parcel_item(view: OrderView, number: int, *, is_ended: bool) -> Item
         step = "close the parcel here without compensation"
         action = Action(ActionName.CLOSE_PARCEL, view.order_id, parcel=number)
     if is_ended:
-        return _parcel_item(view, number, problem, f"Refund nothing, and {step}.", (action,))
+        advice = f"Refund nothing, and {step}. If the customer has the goods, correct the order in the shop instead."
+        return _parcel_item(view, number, problem, advice, (action,))
     link, links = link_to_shop(view)
     advice = Text("Refund nothing. Cancel the order in the shop", link, f". If this item stays, {step}.")
     return _parcel_item(view, number, problem, advice, (action, *links))

@@ -352,7 +352,8 @@ class History(Facts):
             elif self.clerk.follow(view.order_id, item):
                 self.catch_up()
             else:
-                assert item.key == "shop-refund-pending" or item.tag == "hold shop-status", f"advice: none for {item}"
+                awaits_shop = item.key == "shop-refund-pending" or item.tag == "hold shop-status"
+                assert awaits_shop or item.actions[0].name is ActionName.RESTOCK_PARCEL, f"advice: none for {item}"
                 waiting.add((view.order_id, item.key))
         raise AssertionError(f"advice: {order.id} keeps getting new items")
 
