@@ -127,7 +127,8 @@ class BatchShipper:
             try:
                 plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
             except CommandRefused as error:
-                plans.append(PlannedShipment(shipment, reason_text(error), code=error.code))
+                reason = reason_text(error, with_field=error.field in {"tracking", "carrier"})
+                plans.append(PlannedShipment(shipment, reason, code=error.code))
         plans = _without_conflicts(plans)
         now = self.handler.now()
         for index, plan in enumerate(plans):

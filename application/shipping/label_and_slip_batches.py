@@ -224,8 +224,11 @@ class PrintBatchBuilder:
         stream = fulfillment_stream(parcel.view.order_id, parcel.number)
         lines = parcel.view.placed.lines_by_number()
         missing = as_ordered(parcel.view.placed.bundles, [item.units for item in parcel.view.order.backorders])
+        entry = pick_list_entry(parcel.view, parcel.number, self.documents.key_store)
+        if not parcel.view.fulfillments[parcel.number].is_numbered:  # a manual label has only a placeholder
+            entry = entry._replace(tracking="")
         return Slip(
-            pick_list_entry(parcel.view, parcel.number, self.documents.key_store),
+            entry,
             barcode_number(next(event for event in parcel.events if event.stream == stream)),
             reason_not_to_ship(parcel.view, parcel.number),
             [(decode_id(units.sku), lines[units.line].name, units.quantity) for units in missing if units.quantity],

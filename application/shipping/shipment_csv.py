@@ -137,6 +137,11 @@ def _tracking(text: str, location: str) -> str:
             "the column as text and enter the full tracking numbers again",
             field=location,
         )
+    if re.search(r"[\t\n]", text):
+        raise CommandRefused(
+            "the tracking cell has a line break or a tab, so it may hold several values; keep one tracking number",
+            field=location,
+        )
     # Exports write ="007" or '007 to keep a spreadsheet from reading a number.
     text = text[2:-1] if text.startswith('="') and text.endswith('"') else text.removeprefix("'")
     text = " ".join(text.split())

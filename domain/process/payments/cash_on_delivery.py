@@ -81,7 +81,7 @@ def _doubt(view: OrderView) -> str:
     has_partial_payment = shop.last_read is not None and not shop.is_unpaid()
     is_payment_in_doubt = any(conflict.is_payment_in_doubt for conflict in shop.conflicts)
     if has_partial_payment or is_payment_in_doubt or shop.unexplained_refunds():
-        return "the shop shows a payment or a refund"
+        return "the shop shows a payment, a refund or a warning about the payment"
     if _has_other_total_in_shop(view):
         return "the total changed in the shop"
     if _may_have_moved_advance_payment(view):

@@ -37,6 +37,12 @@ def test_a_reference_is_found_in_the_column_that_the_portal_uses(content, expect
     assert read(content) == [expected]
 
 
+@pytest.mark.parametrize("separator", ["\n", "\t"])
+def test_two_tracking_numbers_in_one_cell_are_not_joined(separator):
+    with pytest.raises(CommandRefused, match="keep one tracking number"):
+        read(f'reference,tracking\nA/P1,"001{separator}002"\n')
+
+
 def test_an_order_id_that_looks_like_a_reference_is_never_guessed():
     assert read("order,tracking\nA/P2,1\n", orders={"A/P2"}) == [("A/P2", None)]
     assert read("order,parcel,tracking\nA/P2,1,1\n", orders={"A", "A/P2"}) == [("A/P2", 1)]

@@ -216,6 +216,8 @@ def test_shipping_without_a_tracking_number_is_never_silent(admin, database):
     assert "1 parcel has no tracking number" in text(review)
     assert '<input type="checkbox" required>' in review.text
     assert "no tracking number" not in text(upload(admin, "order,tracking\n007,1\n"))
+    assert "Tracking: must be at most 64" in text(upload(admin, "order,tracking\n007,№1\n"))
+    assert "Tracking" not in admin.get("/slip/1/007").text
     form = {"id": "0" * 32, "confirmed": ""}
     assert "has no tracking number" in text(admin.post("/shipped/1/007", form))
     assert "has no tracking number" not in text(admin.post("/shipped/1/007", form | {"tracking": "1"}))
