@@ -65,16 +65,31 @@ class Draft:
         return None
 
     def conflict(
-        self, description: str, *, once: bool = False, is_shipped: bool = False, is_payment_in_doubt: bool = False
+        self,
+        description: str,
+        *,
+        once: bool = False,
+        is_shipped: bool = False,
+        is_payment_in_doubt: bool = False,
+        replaces: str = "",
     ) -> None:
         """Ask an operator to decide, and hold whatever has not shipped. `description` must not contain personal data.
 
-        `once` skips a description that the order already has. `ShopConflictDetected` defines the other flags.
+        `once` skips a description that the order already has. `replaces` is the subject of a conflict whose hold this
+        one takes over. `ShopConflictDetected` defines the other flags.
         """
         earlier = self.view.process.shop.conflicts
         if once and any(conflict.description == description for conflict in earlier):
             return
-        self._add_conflict(description, is_shipped=is_shipped, is_payment_in_doubt=is_payment_in_doubt)
+        hold = self._hold_for_conflict(replaces)
+        conflict = ShopConflictDetected(
+            description=description,
+            hold=hold,
+            is_shipped=is_shipped,
+            is_payment_in_doubt=is_payment_in_doubt,
+            at=self.context.now,
+        )
+        self._add_conflict(conflict, replaces)
 
     def differ(
         self, subject: str, description: str, *, is_new: bool | None = None, edit: ShopEdit | None = None
@@ -92,14 +107,11 @@ class Draft:
             is_unchanged = (last.description, last.edit) == (description, edit)
             if is_unchanged or not self.awaits_decision(subject):
                 return
-        self.replace_conflict(subject, description, subject=subject, edit=edit)
-
-    def replace_conflict(self, old_subject: str, description: str, **fields: Any) -> None:  # noqa: ANN401 - of the event
-        """Record a conflict that takes over the hold of the one about `old_subject`, if there is one."""
-        earlier = self.view.process.shop.unresolved(old_subject).values()
-        hold = next((conflict.hold for conflict in earlier if conflict.hold in self.view.order.holds), "")
-        self.agree(old_subject, kept_hold=hold)
-        self._add_conflict(description, hold=hold, **fields)
+        hold = self._hold_for_conflict(subject)
+        conflict = ShopConflictDetected(
+            description=description, hold=hold, subject=subject, edit=edit, at=self.context.now
+        )
+        self._add_conflict(conflict, subject)
 
     def agree(self, subject: str, *, kept_hold: str = "") -> None:
         """State that the order no longer differs from the shop's in `subject`. Its conflict and its hold end."""
@@ -121,12 +133,20 @@ class Draft:
         conflicts = self.view.process.shop.unresolved(subject).items()
         return any(conflict_key(number) in listed or each.hold in self.view.order.holds for number, each in conflicts)
 
-    def _add_conflict(self, description: str, *, hold: str = "", **fields: Any) -> None:  # noqa: ANN401 - of the event
-        if not hold and can_still_ship(self.view):
-            hold = f"shop-{len(self.view.process.shop.conflicts) + 1}"
-        self.record(ShopConflictDetected(description=description, hold=hold, at=self.context.now, **fields))
-        if hold and hold not in self.view.order.holds:
-            self.hold(hold)
+    def _hold_for_conflict(self, replaces: str) -> str:
+        """Return the active hold of the replaced conflict, or else a new name if there are goods to hold."""
+        shop = self.view.process.shop
+        for conflict in shop.unresolved(replaces).values() if replaces else ():
+            if conflict.hold in self.view.order.holds:
+                return conflict.hold
+        return f"shop-{len(shop.conflicts) + 1}" if can_still_ship(self.view) else ""
+
+    def _add_conflict(self, conflict: ShopConflictDetected, replaces: str) -> None:
+        if replaces:
+            self.agree(replaces, kept_hold=conflict.hold)
+        self.record(conflict)
+        if conflict.hold and conflict.hold not in self.view.order.holds:
+            self.hold(conflict.hold)
 
     def hold(self, name: str) -> None:
         hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=self.context.actor, at=self.context.now)

@@ -85,7 +85,7 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
         draft.update_read(agreed_lines=_with_same_change(pending, last, lines) if pending else ())
     elif difference.doubts:
         if lines != last or draft.awaits_decision(LINES):
-            draft.replace_conflict(LINES, difference.description())
+            draft.conflict(difference.description(), replaces=LINES)
         draft.agree(LINES)
         draft.update_read(agreed_lines=())
     elif difference.obstacles:
@@ -154,7 +154,7 @@ def _report_refund(draft: Draft, difference: _Difference) -> None:
     """Report a refund that was not applied. A pending edit cannot be accepted until the next read has updated it."""
     pending = list(draft.view.process.shop.unresolved(LINES).values())
     if difference.doubts or difference.obstacles:
-        draft.replace_conflict(LINES, difference.description(), is_payment_in_doubt=difference.is_payment_in_doubt)
+        draft.conflict(difference.description(), replaces=LINES, is_payment_in_doubt=difference.is_payment_in_doubt)
     elif pending:
         draft.differ(LINES, pending[-1].description, is_new=False)
 

@@ -116,6 +116,21 @@ def test_one_action_accepts_a_dearer_size(shop, difference, added):
 
 
 @only_woocommerce
+def test_a_repeated_acceptance_is_a_duplicate_only_with_the_same_data(shop):
+    order = dearer_size_change(shop)
+
+    def accept(key, item="conflict-1", difference="paid"):
+        command = AcceptShopLines(order, item=item, difference=difference)
+        return shop.memory.handler.execute(command, actor="staff", key=key).status
+
+    assert [accept("k"), accept("k")] == ["applied", "duplicate"]
+    for key in ("k", ""):
+        for other in ({"item": "conflict-2"}, {"difference": "waived"}):
+            with pytest.raises(CommandRefused):
+                accept(key, **other)
+
+
+@only_woocommerce
 def test_a_further_change_replaces_the_conflict_and_its_old_lines_cannot_be_accepted(shop):
     order = dearer_size_change(shop)
     seen = conflict(shop, order)
