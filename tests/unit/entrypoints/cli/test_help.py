@@ -28,7 +28,7 @@ GROUPS = {
     "parcels": {
         "unpack",
         *("list", "shipped", "short", "ready", "collected", "labels", "forms", "slips", "set-details"),
-        *("reship", "refund", "close"),
+        *("addresses", "reship", "refund", "close"),
     },
     "webhooks": {
         *("add", "list", "update", "remove", "enable", "disable"),
@@ -46,7 +46,7 @@ GROUPS = {
     "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
     "leases": {"list"},
-    "shops": {"check", "sync", "disconnect"},
+    "shops": {"check", "sync", "disconnect", "accept", "import", "ignore", "restock"},
     "subscriptions": {"list", "skip", "rewind", "delete"},
     "settings": {"get", "set", "unset", "rollback", "restore", "history", "diff", "watch"},
     "broker": {"check", "definitions", "setup"},
