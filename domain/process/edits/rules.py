@@ -9,7 +9,7 @@ from orderwright.domain.payment.surcharge import Surcharge, capture_id
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
 from orderwright.domain.process.payments import capture_amounts
-from orderwright.domain.process.payments.balance import balance, gateway_account, surplus_funds, to_charge
+from orderwright.domain.process.payments.balance import balance, gateway_account, outside_account, surplus_funds, to_charge
 from orderwright.domain.streams import order_stream
 
 _FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
@@ -44,6 +44,8 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
         return "too_late"
     if edit.lines and unrepeatable_step(view):  # added goods would need a custom step that cannot run again
         return "too_late"
+    if _uses_repaid_money(view, edit):
+        return "payment_changed"
     due = amount_due(view, edit)
     surcharge = view.payment.surcharges.get(edit.number)
     if not due:
@@ -63,6 +65,12 @@ def payment_must_wait(view: OrderView) -> bool:
         return False
     is_held = any(hold.reason in _FRAUD_HOLDS for hold in order.holds.values())
     return (is_held or order.risk is None or blocks(view, "authorize")) and next_action(view) == "charge"
+
+
+def _uses_repaid_money(view: OrderView, edit: EditRequested) -> bool:
+    """Return whether money that was paid elsewhere would pay for the edit, although staff have paid it back."""
+    repaid = outside_account(view).repaid_unused
+    return repaid > 0 and outside_account(as_edited(view, edit, edit.at)).repaid_unused < repaid
 
 
 def _spare_money(view: OrderView) -> int:

@@ -15,6 +15,7 @@ from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending, Refused
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -488,3 +489,19 @@ def test_a_swap_to_a_download_is_charged_after_a_capture_has_used_up_the_authori
     assert shop.dead_letters() == {}
     received, _ = shop.at_stripe()
     assert sum(received) == 1000 + 1500
+
+
+@pytest.mark.parametrize("is_repaid", [False, True])
+def test_a_pending_edit_uses_the_price_of_cancelled_goods_only_until_staff_repay_it(open_shop, is_repaid):
+    shop = open_shop(None, submit=False)
+    shop.submit("o2", settled=(SettledElsewhere(by="Marketplace", amount=TOTAL),), payment_token="")
+    shop.do(c.HoldOrder("o2", reason="HIGH_RISK_OF_FRAUD"))
+    shop.do(c.EditOrder("o2", add=LID, payment="tok"))
+    shop.do(c.CancelOrder("o2", lines={1: 1}))
+    if is_repaid:
+        shop.do(c.SettleMoneyOwed("o2", item="outside-334", note="by transfer"))
+    shop.do(c.ReleaseOrder("o2", reason="HIGH_RISK_OF_FRAUD"))
+    view = shop.view("o2")
+    money = balance(view)
+    assert view.order.edits[0].status == ("refused" if is_repaid else "applied")
+    assert money.net_paid == money.goods == TOTAL - 334 + (0 if is_repaid else 700)
