@@ -8,9 +8,11 @@ import traceback
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
+from functools import partial
 
 import structlog
 
+from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 
 
@@ -20,19 +22,21 @@ def main():
     parser.add_argument("--seeds", type=int, default=100, help="the number of seeds to run")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
+    parser.add_argument("--paper", action="store_true", help="let the packer work from paper")
     options = parser.parse_args()
     if options.seed is None:
-        return _run_seeds(range(options.first, options.first + options.seeds), options.jobs)
-    violations, _, log = _run(options.seed)
+        return _run_seeds(range(options.first, options.first + options.seeds), options.jobs, paper=options.paper)
+    violations, _, log = _run(options.seed, paper=options.paper)
     print("\n".join([*log, "", *(violations or ["passed"])]))
     return 1 if violations else 0
 
 
-def _run_seeds(seeds, jobs):
-    effects = Counter(dict.fromkeys(ACTIONS, 0))
+def _run_seeds(seeds, jobs, *, paper):
+    effects = Counter(dict.fromkeys(PAPER_ACTIONS if paper else ACTIONS, 0))
+    run = partial(_run, paper=paper)
     failed = 0
     with ProcessPoolExecutor(max_workers=jobs) as pool:
-        for seed, (violations, counts, _) in zip(seeds, pool.map(_run, seeds, chunksize=5), strict=True):
+        for seed, (violations, counts, _) in zip(seeds, pool.map(run, seeds, chunksize=5), strict=True):
             effects.update(counts)
             if violations:
                 failed += 1
@@ -43,9 +47,9 @@ def _run_seeds(seeds, jobs):
     return 1 if failed else 0
 
 
-def _run(seed):
+def _run(seed, *, paper):
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
-    model = Warehouse(seed)
+    model = PaperWarehouse(seed) if paper else Warehouse(seed)
     with closing(model.shop):
         try:
             violations = model.run()

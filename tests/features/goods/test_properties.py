@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.stock_command import StockPlan
 from orderwright.application.engine import promise_reader
-from orderwright.application.shipping import batch_shipping, packing
+from orderwright.application.shipping import batch_shipping, packing, pick_list
 from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain.order import Order, editing
@@ -15,11 +15,12 @@ from orderwright.domain.process import mark_shipped, scheduling
 from orderwright.domain.process.core import warehouse_selection
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import balance, capture_amounts
-from orderwright.domain.process.shipping import departures, goods_checks
+from orderwright.domain.process.shipping import departures, goods_checks, printouts
 from orderwright.domain.process.stock import backorders, parcel_contents, promise_dates, stock_losses
 from orderwright.domain.stock import counts
 from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
+from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.refund_bugs import REFUND_BUGS
 
@@ -44,11 +45,15 @@ TOKEN_ACTIONS = actions_before("ship")
 
 amount_due = edits.amount_due
 since_purchase = tracking._since_purchase
+printout_changes = printouts._changes
 
 
 def play(seed, actions=ACTIONS):
     """Play a history. With fewer actions, every customer pays with a token of the simulator."""
-    model = Warehouse(seed, tokens_only=actions.keys() <= TOKEN_ACTIONS.keys())
+    if actions is PAPER_ACTIONS:
+        model = PaperWarehouse(seed)
+    else:
+        model = Warehouse(seed, tokens_only=actions.keys() <= TOKEN_ACTIONS.keys())
     with closing(model.shop):
         return model, model.run(actions=actions)
 
@@ -180,3 +185,26 @@ def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug, seed):
 def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, seed):
     monkeypatch.setattr(*REFUND_BUGS[bug])
     assert is_found(expected, seed, ACTIONS)
+
+
+@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.night) for seed in range(4, 30))])
+def test_no_box_that_is_packed_from_paper_leaves_wrongly_without_a_warning(seed):
+    model, violations = play(seed, PAPER_ACTIONS)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+def ignore_the_new_address(view, number, printout):
+    """The seeded bug: a printout stays valid when the order gets another address and the parcel another label."""
+    return [change for change in printout_changes(view, number, printout) if change not in {"address", "label"}]
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "expected", "seed"),
+    [
+        (printouts, "_changes", ignore_the_new_address, "address", 10),
+        (pick_list.PickListQuery, "to_pull", lambda _query: [], "cancelled", 3),
+    ],
+)
+def test_the_packer_who_works_from_paper_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
+    monkeypatch.setattr(owner, name, bug)
+    assert is_found(expected, seed, PAPER_ACTIONS)

@@ -18,6 +18,7 @@ from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, quest
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.shipping.goods_checks import awaits_packer, open_checks
+from orderwright.domain.process.shipping.printouts import old_printouts
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.returns import Resolution
 from orderwright.domain.values import by_line
@@ -67,6 +68,7 @@ def of_price_change(before, after):
 
     The edit repeats a custom step that waits. If the step now finishes, the order may allocate more units, and
     staff must then check the parcels that get them. It may also buy the label for an earlier change of address.
+    A printed parcel must be pulled while a repeated step keeps it off the pick list.
     """
     had = _allocated(before)
     has = _allocated(after)
@@ -77,6 +79,10 @@ def of_price_change(before, after):
     explained |= {
         n for n, parcel in before.fulfillments.items() if parcel.packed and parcel.address != before.order.address
     }
+    for number in after.fulfillments.keys() & before.fulfillments.keys() - explained:
+        if old_printouts(after, number) and not old_printouts(before, number):
+            yield f"edit: a new price of {after.order_id} outdated the printouts of parcel {number}"
+    explained |= {n for n, parcel in after.fulfillments.items() if parcel.printouts and not parcel.picking}
     items = [
         item for item in _goods_items(after) + _packer_checks(after) if int(item.key.split("-")[1]) not in explained
     ]

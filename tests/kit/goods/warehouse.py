@@ -731,10 +731,8 @@ class Warehouse:
             if view.order_id not in self.purchases:
                 self._add_replacement(view)
             self.purchases[view.order_id].follow(view)
-        while self.shop.renumberings:  # an edit has given the goods in a box other line numbers
-            order_id, number, event = self.shop.renumberings.pop(0)
-            if box := self.box_of(order_id, number):
-                box.units = event.apply_to(box.units)
+        while self.shop.renumberings:
+            self._renumber(*self.shop.renumberings.pop(0))
         if self.is_worker_paused:
             self.was_disturbed = True
             return
@@ -884,7 +882,7 @@ class Warehouse:
             nonlocal has_acted
             has_acted = True
             self.is_worker_paused = True
-            for action in self.random.choice([[self.leave, self.report], [self.cancel], [self.count], [self.pack]]):
+            for action in self.random.choice(self._interferences()):
                 action()
             self.is_worker_paused = False
 
@@ -896,6 +894,10 @@ class Warehouse:
         self.work()
         self.shop.world.after_call.clear()
         return has_acted
+
+    def _interferences(self):
+        """Return the sequences of actions that people may take during an edit."""
+        return [[self.leave, self.report], [self.cancel], [self.count], [self.pack]]
 
     # --- the end of a history ---
 
@@ -936,6 +938,11 @@ class Warehouse:
         return any(view.order.waits() for view in self.shop.views().values()) and self.receive_delivery(most=12)
 
     # --- helpers ---
+
+    def _renumber(self, order_id, number, event):
+        """Follow an edit that has given the goods in a box other line numbers."""
+        if box := self.box_of(order_id, number):
+            box.units = event.apply_to(box.units)
 
     def _add_replacement(self, view):
         placed = view.order.placed

@@ -1,0 +1,345 @@
+"""The physical model with a packer who works from paper, and never scans.
+
+The packer prints labels and slips at random times, packs what the slip says, and keeps the first printout of each
+parcel until a page says to replace it. After a batch, the carrier takes every box that no page has warned about.
+
+The model keeps its own record of each sheet, of the carrier's labels, and of what customers and staff have requested.
+It compares a box with that record when the box leaves, and never with Orderwright's record of the printouts.
+"""
+
+import re
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+
+from msgspec import structs
+
+from orderwright import commands as c
+from orderwright.application.settings.loader import load
+from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.shipping.batch_types import Selection
+from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.shipping.pick_list import PickListQuery
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.shipping import LabelDocument
+from orderwright.domain.streams import split_fulfillment_id
+from orderwright.domain.values import Units
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.kit.goods import invariants
+from tests.kit.goods.warehouse import STEPS, Box, Warehouse
+
+PAPER_ACTIONS = {
+    "submit": 8,
+    "cancel": 3,
+    "change_address": 3,
+    "change_price": 1,
+    "swap": 2,
+    "add_or_remove": 1,
+    "hold": 1,
+    "release": 2,
+    "hold_briefly": 1,
+    "finish_step": 4,
+    "receive_delivery": 3,
+    "lose": 1,
+    "refund": 1,
+    "print_new": 3,
+    "print_all": 2,
+    "pack_from_paper": 3,
+    "print_and_pack": 8,
+    "pull": 1,
+    "ship_trolley": 6,
+    "ship_without_looking": 1,
+}
+STREET = re.compile(r"\d+ Test Street")
+WARNING_KINDS = {Kind.PARCEL_CHECK, Kind.SHIPPED_AFTER_CANCEL}
+
+
+@dataclass
+class Paper:
+    """The sheets that the packer holds for one parcel. `units` are those of the slip, or else of the pick list."""
+
+    tracking: str = ""
+    label_street: str = ""
+    slip_street: str = ""
+    units: tuple[Units, ...] = ()
+    is_cancelled: bool = False
+
+
+class PaperWarehouse(Warehouse):
+    """A seed also decides whether the packer uses packing slips. Parcels are keyed by (order ID, number)."""
+
+    def __init__(self, seed):
+        super().__init__(seed)
+        self.scans_boxes = False
+        self.documents = ("labels", "slips") if self.random.random() < 0.7 else ("labels",)
+        self.log[0] = f"the packer prints {' and '.join(self.documents)}; steps: {', '.join(self.shop.steps)}"
+        self.papers = defaultdict(Paper)
+        self.newest_labels = {}
+        self.new_streets = {}
+        self.staff_holds = set()
+        carrier = self.shop.world.services.carrier
+        self._buy_label = carrier.buy_label
+        carrier.buy_label = self._buy_label_with_file
+        store = self.shop.store
+        keys = self.shop.world.key_store
+        self.shop.world._outside = DecryptingGateway(self.shop.router, keys, store.label_files)
+        models = _ReadModels(self.shop)
+        self.pick_list = PickListQuery(store=store, models=models, keys=lambda: keys, products=models)
+        files = LabelDocuments(store, store.label_files, keys)
+        settings, _ = load({}, environment={})
+        self.printer = PrintBatchBuilder(self.pick_list, files, lambda *_: None, settings, store)
+
+    def run(self, steps=STEPS, actions=PAPER_ACTIONS):
+        return super().run(steps, actions)
+
+    def receive_delivery(self, most=8):
+        """Receive more units than other histories do, so that most orders reach the pick list."""
+        return super().receive_delivery(most)
+
+    # --- printing and packing ---
+
+    def print_new(self):
+        """Print what is not printed yet. The packer must then have that sheet for every parcel on the pick list."""
+        printed = False
+        for document in self.random.choice([self.documents, self.documents, self.documents[:1], self.documents[-1:]]):
+            printed |= self._print(document, Selection(pick_list=True, unprinted=True))
+            for key in self._listed():
+                paper = self.papers[key]
+                if not (paper.label_street if document == "labels" else paper.slip_street):
+                    self.require([f"unprinted: the new {document} leave out {key}, for which the packer has none"])
+        return printed
+
+    def print_all(self):
+        return self._print(self.random.choice(self.documents), Selection(pick_list=True))
+
+    def pack_from_paper(self):
+        """Pack some of the parcels whose sheets are complete, without looking at a screen."""
+        keys = [key for key in sorted(self.papers) if not self.box_of(*key)]
+        return sum(self._pack(key) for key in keys if self.random.random() < 0.8)
+
+    def print_and_pack(self):
+        self.print_new()
+        return self.pack_from_paper()
+
+    def pull(self):
+        """Take out the parcels that the pick list says not to ship, and confirm that."""
+        keys = self._to_pull()
+        for key in keys:
+            self._discard(key)
+            self.do(c.UnpackParcel(key[0], parcel=key[1]), may_fail=False)
+        return bool(keys)
+
+    # --- shipping ---
+
+    def ship_trolley(self, *, is_careful=False):
+        """Ship the listed boxes as a batch, in the dashboard or the CLI. Orders can change before and after the review.
+
+        The packer holds back a box only if the review or the result names it, or the list of parcels to pull does.
+        """
+        if not is_careful:
+            self._interfere()
+        shipper = BatchShipper(handler=self.shop.handler, actor="staff", asks_packer=is_careful or self._flip())
+        selected = [key for key in self._listed() if key in self._trolley()]
+        named = set(self._to_pull())
+        previews = shipper.plan([Shipment(order_id=order_id, parcel=number) for order_id, number in selected])
+        confirmed = []
+        for key, preview in zip(selected, previews, strict=True):
+            self.log.append(f"review {key}: {preview.skipped or preview.question or 'ships'}")
+            is_ready = not preview.question or ((is_careful or self._flip()) and self._correct(key, preview.question))
+            confirmed.append(Shipment(order_id=key[0], parcel=key[1], previewed=preview.digest if is_ready else ""))
+        if not is_careful:
+            self._interfere()
+        for key, plan in zip(selected, shipper.plan(confirmed), strict=True):
+            try:
+                shipper.ship(plan)
+            except CommandRefused as error:
+                self.log.append(f"batch skips {key}: {error}")
+                named.add(key)
+            else:
+                self.box_of(*key).reported = True
+        leaving = [self.box_of(*key) for key in self._trolley() if key not in named]
+        for box in leaving:
+            self.require(self._faults(box))
+            self.require(self._is_stopped(box))
+            self.leave(box)
+        self.is_worker_paused = False
+        self.was_disturbed = True
+        self.work()
+        return bool(leaving)
+
+    def ship_without_looking(self):
+        """Give a box to the carrier, and report that afterwards. An item must then name a box that was wrong."""
+        if not (box := self._box(lambda box: not box.left)):
+            return False
+        faults = [fault for fault in self._faults(box) if fault.startswith(("address", "cancelled"))]
+        self.leave(box)
+        self.report(box)
+        items = order_items(self.shop.view(box.order_id))
+        if not any(item.kind in WARNING_KINDS for item in items):
+            self.require(f"{fault}, and no item says so" for fault in faults)
+        return True
+
+    def ship(self):
+        """Finish the orders at the end of a history. The packer starts again with new sheets."""
+        for key in self._listed()[:1]:
+            self._discard(key)
+            self._print_parcel(key)
+            if self._pack(key):
+                return self.ship_trolley(is_careful=True)
+            return self.pack(*key)  # reports the units that the shelves lack
+        return False
+
+    # --- the model's own record ---
+
+    def _faults(self, box):
+        """Yield what is wrong with a box that leaves now."""
+        key = box.order_id, box.number
+        paper = self.papers[key]
+        street = self.new_streets.get(box.order_id)
+        purchase = self.purchases[box.order_id]
+        if paper.is_cancelled:
+            yield f"cancelled: {box} left, although its order was cancelled"
+        elif box.goods - purchase.goods(purchase.kept(self.shop.view(box.order_id))):
+            yield f"cancelled: {box} left with units that the customer no longer wants"
+        if street and paper.label_street != street:
+            yield f"address: {box} left for {paper.label_street} instead of {street}"
+        if street and paper.slip_street not in {"", street}:
+            yield f"slip: {box} left with a slip for {paper.slip_street} instead of {street}"
+        if paper.tracking != self.newest_labels[key]:
+            yield f"label: {box} left with a label that the carrier has replaced"
+        yield from invariants.of_batch_shipment(box, self.parcel(box))
+
+    def _is_stopped(self, box):
+        if any(order_id == box.order_id for order_id, _ in self.staff_holds):
+            yield f"hold: {box} left, although staff had put its order on hold"
+
+    def _execute(self, command, **options):
+        """Run a command, and note what it means for the sheets."""
+        result = super()._execute(command, **options)
+        if not (result and result.applied):
+            return result
+        match command:
+            case c.ChangeAddress():
+                self.new_streets[command.order_id] = command.address.street
+            case c.CancelOrder(lines=None):
+                for (order_id, _), paper in self.papers.items():
+                    paper.is_cancelled |= order_id == command.order_id
+            case c.HoldOrder():
+                self.staff_holds.add((command.order_id, command.reason))
+            case c.ReleaseOrder():
+                self.staff_holds.discard((command.order_id, command.reason))
+        return result
+
+    def _buy_label_with_file(self, request):
+        label = self._buy_label(request)
+        self.newest_labels[split_fulfillment_id(request.fulfillment_id)] = label.tracking
+        content = f"{label.tracking}|{request.person.ship_to.street}".encode()
+        return structs.replace(label, document=LabelDocument(media_type="application/zpl", content=content))
+
+    def _renumber(self, order_id, number, event):
+        super()._renumber(order_id, number, event)
+        if paper := self.papers.get((order_id, number)):
+            paper.units = event.apply_to(paper.units)
+
+    # --- the packer's hands ---
+
+    def _print(self, document, selection):
+        """Print one file, and read its sheets. The packer throws away a second sheet for the same parcel."""
+        batch = getattr(self.printer, document)(selection, actor="staff")
+        self.log.append(f"print {document}: {', '.join(batch.parcels)}")
+        text = batch.content.decode()
+        sheets = text.splitlines() if document == "labels" else text.split("<article>")[1:]
+        for name, sheet in zip(batch.parcels, sheets, strict=True):
+            order_id, _, number = name.rpartition("/")
+            paper = self.papers[order_id, int(number)]
+            if document == self.documents[-1] and not paper.units:
+                paper.units = self.shop.view(order_id).fulfillments[int(number)].units
+            if document == "slips":
+                paper.slip_street = paper.slip_street or STREET.search(sheet)[0]
+            elif not paper.tracking:
+                paper.tracking, paper.label_street = sheet.split("|")
+        return bool(batch.parcels)
+
+    def _print_parcel(self, key):
+        for document in self.documents:
+            self._print(document, Selection(parcels=[f"{key[0]}/{key[1]}"]))
+
+    def _pack(self, key):
+        paper = self.papers[key]
+        warehouse = self.shop.view(key[0]).fulfillments[key[1]].created.warehouse
+        box = Box(*key, warehouse, paper.units, paper.tracking)
+        in_stock = Counter({sku: self.shelves[warehouse, sku] for sku in box.goods})
+        if not (paper.tracking and paper.units) or box.goods - in_stock:
+            return False
+        self._put(warehouse, box.goods, sign=-1)
+        self.boxes.append(box)
+        self.log.append(f"pack {box} for {paper.label_street}")
+        return True
+
+    def _correct(self, key, question):
+        """Do what the packer's question asks. Return whether the packer can then confirm it."""
+        for number in question.replaced:
+            self._discard((key[0], number))
+        if not (question.change or question.reprint):
+            return True
+        self._discard(key)
+        self._print_parcel(key)
+        return self._pack(key)
+
+    def _discard(self, key):
+        """Throw away a parcel's sheets, and put its units back."""
+        if key in self._trolley():
+            self.empty(self.box_of(*key))
+        self.papers.pop(key, None)
+
+    def _interfere(self):
+        """Let a customer or support act, possibly while the worker is busy."""
+        self.is_worker_paused = self.is_worker_paused or self._flip()
+        self.random.choice([self.cancel, self.change_address, self.hold, *[lambda: None] * 5])()
+
+    def _interferences(self):
+        return [[self.ship_without_looking], [self.cancel], [self.change_address], [self.print_and_pack]]
+
+    def _empty_the_docks(self):
+        self.pull()
+        self.ship_trolley(is_careful=True)
+        for key in self._trolley():
+            self._discard(key)
+        super()._empty_the_docks()
+
+    def _listed(self):
+        return [(entry.order_id, entry.parcel) for entry in self.pick_list.waiting(limit=1000)]
+
+    def _to_pull(self):
+        return [(parcel.order_id, parcel.parcel) for parcel in self.pick_list.to_pull()]
+
+    def _trolley(self):
+        return [(box.order_id, box.number) for box in self.boxes if not box.left]
+
+    def _flip(self):
+        return self.random.random() < 0.5
+
+
+class _ReadModels:
+    """The read models and the product names that the pick list needs, computed from the shop's current orders."""
+
+    def __init__(self, shop):
+        self._shop = shop
+
+    def picking(self, *, after, limit, **_filters):
+        rows = [
+            (view.order_id, number, position)
+            for position, view in enumerate(self._shop.views().values(), 1)
+            for number, parcel in view.fulfillments.items()
+            if parcel.picking and (position, number) > after
+        ]
+        return rows[:limit]
+
+    def attention(self, kind, **_page):
+        views = self._shop.views().values()
+        return [view for view in views for item in order_items(view) if item.kind is kind]  # only `order_id` is read
+
+    def named(self, views):
+        return list(views)
