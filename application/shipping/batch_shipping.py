@@ -216,7 +216,7 @@ class BatchShipper:
         plan = replace(plan, is_label_unprinted=awaits_printing(view, number, "label"))
         plan = replace(plan, lacks_tracking=not change.after.fulfillments[number].is_numbered)
         if question and shipment.previewed == "":
-            raise CommandRefused("it has changed, and nobody confirmed its contents; select it again")
+            raise CommandRefused("it has changed, and nobody confirmed its contents and label; select it again")
         if shipment.previewed not in {None, plan.digest}:
             raise CommandRefused(_CHANGED if shipment.previewed else "the preview skipped it; select it again")
         return plan, change.after

@@ -9,7 +9,13 @@ from orderwright.domain.payment.surcharge import Surcharge, capture_id
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
 from orderwright.domain.process.payments import capture_amounts
-from orderwright.domain.process.payments.balance import balance, gateway_account, outside_account, surplus_funds, to_charge
+from orderwright.domain.process.payments.balance import (
+    balance,
+    gateway_account,
+    outside_account,
+    surplus_funds,
+    to_charge,
+)
 from orderwright.domain.streams import order_stream
 
 _FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
@@ -36,7 +42,7 @@ def amount_due(view: OrderView, edit: EditRequested) -> int:
     return max(0, increase - _kept_of(view, surcharge) - _spare_money(view))
 
 
-def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
+def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:  # noqa: PLR0911 - one case per reason
     """Return what to do with the pending edit, or why to refuse it. Its parcels must have stopped."""
     edit = view.order.editing
     assert edit is not None  # noqa: S101 - the caller checks it

@@ -337,7 +337,7 @@ def explain_pulling(view: OrderView, number: int, reason: str) -> tuple[str, str
     """Like `explain`, for a printed parcel that must not ship for this reason."""
     papers = describe_printouts(view.fulfillments[number])
     problem = f"Parcel {number} is printed, but must not ship: {reason}"
-    advice = f"Discard its {papers}, put back any picked units, and record it as pulled. {_IF_IT_LEFT}"
+    advice = f"Discard its {papers}, put back any picked units, and record it as unpacked. {_IF_IT_LEFT}"
     return problem, advice, _box_actions(view, number)
 
 

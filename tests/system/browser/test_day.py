@@ -1,10 +1,8 @@
 """A routine day with 300 orders, played in the dashboard by a member of staff with the operate role."""
 
-import re
 from collections import Counter, defaultdict
 
 import pytest
-from axe_core_python.selenium import Axe
 from selenium.webdriver import Keys
 from selenium.webdriver.common.by import By
 
@@ -14,8 +12,8 @@ from tests.kit.program import order_line
 from tests.kit.servers.smtp import smtp_server
 from tests.kit.waiting import await_that
 from tests.kit.web.dashboard_server import open_shop
-from tests.kit.web.driver import DashboardDriver
 from tests.kit.web.users import PASSWORD, add_users
+from tests.system.browser.staff import Staff
 
 pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
@@ -34,43 +32,6 @@ SWAPPED = "A-42"  # a TEE-NAVY-M, which becomes a TEE-NAVY-XL and is then return
 SCANNED = "A-5"
 SHIPPING_SUBJECT = "Your parcel is on its way"
 CUSTOMER = 'Exämple <i>"Bûyer"</i>'
-
-MACHINERY = {
-    "a command": r"\borderwright [a-z]|(?<!\S)--[a-z]|`|\bCLI\b",
-    "a code": r"\b[a-zA-Z]+_[a-zA-Z_]+\b|\b(?:[A-Z][a-z]+){2,}\b|\bship-(?:partial|complete)\b",
-    "a key": r"\b[a-z]+:[\w-]+|\b(?!\d+\b)[0-9a-f]{16,}\b|\bA-\d+[:+]\S",
-    "an unformatted value": r"\bEUR \d|\d{4}-\d\d-\d\d|\d UTC\b",
-}
-STOP_REFRESHING = "document.querySelectorAll('[data-live]').forEach((part) => { part.replaceChildren = () => {}; })"
-AXE_OPTIONS = {"resultTypes": ["violations"]}
-
-
-class Staff(DashboardDriver):
-    """A driver that collects the faults of the pages that it looks at, so that one run reports them all."""
-
-    def __init__(self, browser, address):
-        super().__init__(browser, address)
-        self.faults = []
-
-    def see(self, *texts: str) -> str:
-        """Wait for a page with these texts, and check its accessibility and its wording."""
-        text = self.wait_for_text(*texts)
-        self.browser.execute_script(STOP_REFRESHING)
-        page = f"{self.browser.title} ({texts[0]})"
-        for kind, pattern in MACHINERY.items():
-            self.faults += [f"{page} shows {kind}: {found}" for found in set(re.findall(pattern, text))]
-        for violation in Axe().run(self.browser, options=AXE_OPTIONS)["violations"]:
-            self.faults.append(f"{page} violates {violation['id']}: {violation['nodes'][0]['html']}")
-        return text
-
-    def paste(self, text: str) -> None:
-        """Insert text into the lines at once. A typed tab would leave the field."""
-        self.browser.find_element(By.NAME, "lines").click()
-        self.browser.execute_cdp_cmd("Input.insertText", {"text": text})
-
-    def scan(self, code: str) -> None:
-        self.keys(code, Keys.ENTER)
-        await_that(lambda: self.browser.find_element(By.ID, "pack").get_attribute("aria-busy") == "false")
 
 
 def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path):
