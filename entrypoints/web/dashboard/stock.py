@@ -17,8 +17,8 @@ from orderwright.application.stock.count_batches import CountRun
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import encode_id, validate_id
-from orderwright.domain.text import Text, product
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import (
@@ -215,11 +215,8 @@ def _require_scanned_parcels(context: RequestContext, command: CountStock) -> No
     run.review([command], lambda *_: None)
     if unscanned := run.skus[0].unscanned:
         raise CommandRefused(
-            Text(
-                "the pick list has ",
-                product(command.sku, unscanned),
-                " that nobody scanned as packed; enter all picked or packed units that you left out",
-            ),
+            f"the pick list has {format_count(unscanned, 'unit')} that nobody scanned as packed; enter all picked or "
+            "packed units that you left out",
             field="picked",
         )
 

@@ -92,7 +92,7 @@ def test_a_count_asks_how_many_units_staff_picked_without_scanning(shop, staff, 
     shop.place("o1")
     drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
     question = count(staff, quantity="47", packed_included="no")
-    assert "the pick list has 3 x cup that nobody scanned as packed; enter all picked" in text(question)
+    assert "the pick list has 3 units that nobody scanned as packed; enter all picked" in text(question)
     assert "clear this number" in text(staff.confirm(question, picked="3", packed_included="yes"))
     assert "changes from 50 to 48" in text(staff.confirm(question, picked="1"))
     many = {"sku": "", "quantity": "", "lines": "cup 47"}
