@@ -328,7 +328,7 @@ class _ReadModels:
     def __init__(self, shop):
         self._shop = shop
 
-    def picking(self, *, after, limit, **_filters):
+    def picking(self, *, limit, after=(0, 0), **_filters):
         rows = [
             (view.order_id, number, position)
             for position, view in enumerate(self._shop.views().values(), 1)

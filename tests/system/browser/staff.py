@@ -25,6 +25,7 @@ class Staff(DashboardDriver):
     def __init__(self, browser, address):
         super().__init__(browser, address)
         self.faults = []
+        browser.set_script_timeout(120)  # axe is slow on a page with 100 parcels
 
     def see(self, *texts: str) -> str:
         """Wait for a page with these texts, and check its accessibility and its wording."""
