@@ -28,6 +28,11 @@ def decision_after_read(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCur
     return IMPORT if is_paid_since else PENDING
 
 
+def command_advice(shop: str, order: OrderSnapshot) -> str:
+    """Name the commands that decide on the order, for the report of a pass."""
+    return f"run `orderwright shops import {shop} {order.id}` or `shops ignore`"
+
+
 def decide(store: ShopStore, shop: str, ids: Sequence[str] | None, decision: str, *, actor: str) -> Sequence[str]:
     """Import or ignore these orders at the connector's next pass, or else all listed ones. Return their IDs.
 

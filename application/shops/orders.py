@@ -256,8 +256,8 @@ class ShopOrders:
         facts = f"ordered {order.created_at.astimezone(self._options.zone):%Y-%m-%d}, {goods}"
         state = "paid and open" if order.collected else "open"
         outcome = self._not_imported(row, order, problem=f"is {state}, but older than the start date ({facts})")
-        commands = f"`orderwright shops import {self._name} {order.id}` or `shops ignore`"
-        return replace(outcome, delay=DAILY, action="older", detail=f"{state} ({facts}); run {commands}")
+        detail = f"{state} ({facts}); {older_orders.command_advice(self._name, order)}"
+        return replace(outcome, delay=DAILY, action="older", detail=detail)
 
     def _import(
         self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]], incident: str = ""
