@@ -62,6 +62,7 @@ class CustomerReturn:
     has_label: bool
     awaits_label: bool
     fee: int = 0
+    warehouse: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,6 +151,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
                 has_label=item.is_open() and item.label.purchased is not None,
                 awaits_label=item.status is ReturnStatus.APPROVED and bool(item.label_call()),
                 fee=item.settlement.fee if item.settlement else 0,
+                warehouse=item.opened.warehouse,
             )
             for number, item in view.returns.by_number.items()
             if not item.claim

@@ -188,7 +188,7 @@ def _parse_size(origin: str, text: str) -> list[float]:
 
 
 def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
-    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops", "providers"):
+    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops", "providers", "customer_legal_links"):
         if isinstance(text := layer.get(name), str):
             try:
                 layer[name] = json.loads(text)

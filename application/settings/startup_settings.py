@@ -53,6 +53,8 @@ LivenessSeconds = Annotated[float, Field(ge=0.05, le=10_000_000), IN_SECONDS]
 Count = Annotated[int, Field(ge=1, le=100_000)]
 Fraction = Annotated[float, Field(gt=0, le=1)]
 Attempts = Annotated[int, Field(ge=1, le=100)]
+LegalLink = Literal["imprint", "privacy", "terms", "returns", "contact"]
+_LinkUrl = Annotated[str, Field(pattern=r"^(https?://|mailto:)[^\s<>\"]+$")]
 _MAIL = r"smtps?(\+insecure)?://\S+"
 _PAYMENT_URL = r"https?://[\w.:\[\]-]+([/?#]([^\s{}]|\{(order|amount|currency)\})*)?"
 
@@ -325,7 +327,9 @@ class Settings(BaseModel):
         "",
         description="label provider: easypost, manual, https://... or package.module:factory; defaults to gateway_url",
     )
-    ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
+    ship_from: dict[Identifier, SenderSettings] = Field(
+        {}, description="address for labels, packing slips, returns and pickups, by warehouse ID"
+    )
     products: dict[str, ProductSettings] = Field(
         {},
         description="by SKU: a name that overrides the latest one from orders, weight_g, hs_code and origin_country "
@@ -407,7 +411,7 @@ class Settings(BaseModel):
     mail_connections: Count = Field(2, description="maximum concurrent SMTP connections per worker")
     mail_from: str = Field("", description="sender of emails, e.g. Tea & Co. <orders@shop.example>")
     mail_language: Annotated[str, Field(pattern=r"^[a-z]{2,3}([_-][A-Za-z0-9]+)*$")] = Field(
-        "en", description="language of customer emails if the order specifies none"
+        "en", description="language of emails, the customer's page and packing slips if the order has none"
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
     optional_emails: tuple[OptionalEmail, ...] = Field(
@@ -440,7 +444,18 @@ class Settings(BaseModel):
     customer_color: Annotated[str, Field(pattern=r"^#[0-9a-fA-F]{6}$")] = Field(
         "#1f4e79", description="accent color of the customer's page and of emails"
     )
-    customer_templates: Path | None = Field(None, description="directory of custom files for the customer's page")
+    customer_footer: Annotated[str, Field(max_length=2000)] = Field(
+        "", description="plain text below every email, page and packing slip, such as the company's details"
+    )
+    customer_legal_links: dict[LegalLink, _LinkUrl] = Field(
+        {}, description="URLs for the footer: imprint, privacy, terms, returns and contact; each may contain {language}"
+    )
+    customer_translations: Path | None = Field(
+        None, description="directory of gettext catalogs, such as it.po, that add a language or replace single texts"
+    )
+    customer_templates: Path | None = Field(
+        None, description="directory of custom files for the customer's page and the packing slip"
+    )
     customer_rate_limit: int = Field(
         120, ge=1, description="requests per minute to the customer's page, for each client address and web process"
     )

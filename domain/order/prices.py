@@ -60,6 +60,7 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
 
     items: tuple[PricedItem, ...] = ()
     removed: tuple[PricedItem, ...] = ()
+    to_follow: tuple[PricedItem, ...] = ()  # the goods still to come, if the email is about a part of the order
     totals: Totals | None = None
     due: AmountDue | None = None
     currency: str = ""

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.settings.loader import load
+from orderwright.application.translations.catalogs import Catalogs
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.mail.provider import SMTP
@@ -54,6 +55,6 @@ def render(
     details: EmailDetails = NO_DETAILS,
 ) -> RenderedEmail:
     renderer = EmailRenderer(
-        template_files(directory), shop="Shop", language=language, links=TrackingLinks(tracking_url)
+        template_files(directory), shop="Shop", catalogs=Catalogs(language=language), links=TrackingLinks(tracking_url)
     )
     return renderer.render(name, facts, order="1001", to="Ada", details=details)

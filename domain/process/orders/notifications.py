@@ -9,7 +9,7 @@ from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
-from orderwright.domain.order.prices import EmailDetails, kept_units, priced_items, totals
+from orderwright.domain.order.prices import EmailDetails, PricedItem, kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -223,6 +223,7 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             earlier = [parcel for n, parcel in view.fulfillments.items() if n < key.part and not parcel.stood_down]
             earlier_units = [units for parcel in earlier for units in parcel.units]
             items = priced_items(placed, view.fulfillments[key.part].units, after=earlier_units)
+            details = replace(details, to_follow=_to_follow(view, key.part))
         case Template.PLACED:
             placed = order.original or placed  # before any edit
             items = priced_items(placed, kept_units(placed))
@@ -236,7 +237,7 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
         case Template.CANCELLED:
             kept = kept_units(placed, order.cancelled_after[number - 1])  # the units that this cancellation left
             items = priced_items(placed, _units_of_cancellation(order, number), after=kept)
-            details = replace(details, refunds_difference=_paid_more_than_total(view))
+            details = replace(details, refunds_difference=_paid_more_than_total(view), to_follow=_to_follow(view))
         case Template.EDITED:
             edit = order.edits[number - 1]
             added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in edit.request.lines]
@@ -249,6 +250,19 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             items = priced_items(placed, kept_units(placed, order.cancelled))
             details = replace(details, totals=totals(placed, order.cancelled), due=due_from_customer(view))
     return replace(details, items=items)
+
+
+def _to_follow(view: OrderView, number: int | None = None) -> tuple[PricedItem, ...]:
+    """Return the goods that come after the parcel `number`, or all that have not left. Pickups count once ready."""
+    this = view.fulfillments[number] if number is not None else None
+    pending = kept_units(view.placed, view.order.cancelled)
+    for parcel in view.fulfillments.values():
+        is_ready = this is not None and parcel.ready_for_pickup and not parcel.stood_down
+        if parcel is this or parcel.handed_over or is_ready:
+            pending = subtract_units(pending, parcel.units)
+    lines = view.placed.lines_by_number()
+    goods = [units for units in pending if not lines[units.line].digital]
+    return () if view.order.is_ending() else priced_items(view.placed, goods)
 
 
 def _units_of_cancellation(order: Order, number: int) -> tuple[Units, ...]:

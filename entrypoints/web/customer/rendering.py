@@ -1,7 +1,7 @@
 """Render the customer's page in the order's language, with the shop's name, logo and color.
 
-A file in `customer_templates` replaces the built-in file of the same name. `LANGUAGE.toml` holds the texts of one
-language; a custom one may contain only some of them.
+A file in `customer_templates` replaces the built-in file of the same name. The texts come from the catalogs in
+`application/translations`, and from the `LANGUAGE.toml` files that shops wrote for earlier releases.
 """
 
 import tomllib
@@ -12,7 +12,6 @@ from importlib.resources import files
 from pathlib import Path
 from string import Formatter
 
-from babel import Locale
 from babel.units import format_unit
 from jinja2 import DictLoader
 
@@ -28,12 +27,13 @@ from orderwright.application.queries.locale_formatting import (
 )
 from orderwright.application.settings.branding import Asset, read_logo, shop_name, text_color
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.translations.catalogs import ENGLISH, Catalogs, load_catalogs
+from orderwright.application.translations.po_file import Texts, Translation
+from orderwright.application.translations.shop_details import ShopDetails
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import Totals
 from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Address, Money
-
-ENGLISH = "en"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,7 +60,8 @@ class PageRenderer:
         self._shop = shop_name(settings)
         builtin = {file.name: decode_text(file.read_bytes()) for file in (files(__package__) / "templates").iterdir()}
         custom = _custom_files(settings.customer_templates, builtin)
-        self._texts = _texts(builtin, custom)
+        self._catalogs = _with_toml_texts(load_catalogs(settings), custom)
+        self._details = ShopDetails.from_settings(settings)
         self._environment = html_environment(__package__).overlay(loader=DictLoader(builtin | custom))
         color = settings.customer_color
         styles = f":root {{ --accent: {color}; --on-accent: {text_color(color)}; }}\n{(builtin | custom)['page.css']}"
@@ -81,11 +82,8 @@ class PageRenderer:
         return self._render("message.html", "", message=name)
 
     def _render(self, template: str, preferred: str, **values: object) -> str:
-        tags = [*language_fallbacks(preferred), *language_fallbacks(self._settings.mail_language), ENGLISH]
-        languages = [tag for tag in tags if tag in self._texts]
-        texts = {key: text for tag in reversed(languages) for key, text in self._texts[tag].items()}
-        region = preferred if languages[0] in language_fallbacks(preferred) else languages[0]
-        locale_ = locale(region) or Locale(ENGLISH)
+        t = self._catalogs.translator(preferred)
+        locale_ = t.locale
 
         def day(value: date) -> str:
             return format_long_date(
@@ -96,9 +94,8 @@ class PageRenderer:
             values,
             shop=self._shop,
             has_logo="logo" in self.assets,
-            language=languages[0],
-            direction="rtl" if locale_.character_order == "right-to-left" else "ltr",
-            t=lambda key, **variables: texts[key].format(**variables),
+            **t.variables(),
+            **self._details.variables(t),
             date=day,
             deadline=lambda moment: format_deadline(moment.astimezone(self._settings.zone), locale_),
             money=lambda value: amount(value.amount, value.currency, locale_),
@@ -156,20 +153,35 @@ def _custom_files(directory: Path | None, builtin: Mapping[str, str]) -> dict[st
     return custom
 
 
-def _texts(*sources: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Return the texts by language and key. A text may use only the placeholders of the built-in English one."""
-    english = tomllib.loads(sources[0][f"{ENGLISH}.toml"])
-    texts: dict[str, dict[str, str]] = {}
-    for name, source in (item for files_ in sources for item in files_.items() if item[0].endswith(".toml")):
-        try:
-            entries = tomllib.loads(source)
-            for key, text in entries.items():
-                if key not in english or not isinstance(text, str) or _fields(text) - _fields(english[key]):
-                    raise Misconfigured(f"customer_templates: {name}: {key} has an unknown key or placeholder")
-        except ValueError as error:
-            raise Misconfigured(f"customer_templates: {name}: {error}") from None
-        texts.setdefault(language_fallbacks(name.removesuffix(".toml"))[0], {}).update(entries)
-    return texts
+def _with_toml_texts(catalogs: Catalogs, custom: Mapping[str, str]) -> Catalogs:
+    """Add the shop's `LANGUAGE.toml` files below its catalogs.
+
+    Those files were written when only English and German were built in, and they keep their effect. Another built-in
+    language therefore applies only if the shop chooses it, with a catalog or as its own language.
+    """
+    earlier = {
+        language_fallbacks(name.removesuffix(".toml"))[0]: _read_toml(name, source, catalogs.builtin[ENGLISH])
+        for name, source in custom.items()
+        if name.endswith(".toml")
+    }
+    if not earlier:
+        return catalogs
+    chosen = {ENGLISH, "de", *catalogs.own, *(set(language_fallbacks(catalogs.language)) - earlier.keys())}
+    builtin = {tag: texts for tag, texts in catalogs.builtin.items() if tag in chosen}
+    own = {tag: {**earlier.get(tag, {}), **catalogs.own.get(tag, {})} for tag in (*earlier, *catalogs.own)}
+    return replace(catalogs, builtin=builtin, own=own)
+
+
+def _read_toml(name: str, source: str, english: Texts) -> Texts:
+    """Return the texts of a file. A text may use only the placeholders of the English one."""
+    try:
+        entries = tomllib.loads(source)
+        for key, text in entries.items():
+            if key not in english or not isinstance(text, str) or _fields(text) - _fields(english[key].forms[0]):
+                raise Misconfigured(f"customer_templates: {name}: {key} has an unknown key or placeholder")
+    except ValueError as error:
+        raise Misconfigured(f"customer_templates: {name}: {error}") from None
+    return {key: Translation((text,)) for key, text in entries.items()}
 
 
 def _fields(text: str) -> set[str]:

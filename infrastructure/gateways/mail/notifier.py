@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from orderwright.application.payments.payment_link import payment_link
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.translations.catalogs import ENGLISH, load_catalogs
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.domain.order.prices import AmountDue, EmailDetails, PricedItem
@@ -27,7 +28,7 @@ from orderwright.domain.personal import require_decrypted
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
-from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer, RenderedEmail
+from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, SmtpPool, mail_server
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
@@ -101,7 +102,7 @@ class SmtpNotifier:
 
     def _named(self, details: EmailDetails) -> EmailDetails:
         """Give the product's name to each item whose line has none."""
-        skus = {item.sku for item in (*details.items, *details.removed) if not item.name}
+        skus = {item.sku for item in (*details.items, *details.removed, *details.to_follow) if not item.name}
         try:
             names = self.product_names(skus) if skus and self.product_names else {}
         except StoreUnavailable as error:
@@ -110,7 +111,9 @@ class SmtpNotifier:
         def named(items: tuple[PricedItem, ...]) -> tuple[PricedItem, ...]:
             return tuple(replace(item, name=item.name or names.get(item.sku, "")) for item in items)
 
-        return replace(details, items=named(details.items), removed=named(details.removed))
+        return replace(
+            details, items=named(details.items), removed=named(details.removed), to_follow=named(details.to_follow)
+        )
 
 
 def smtp_notifier(
@@ -125,7 +128,7 @@ def smtp_notifier(
     server = _server(settings, sender, tls)
     files = template_files(settings.mail_templates)
     links = TrackingLinks(settings.tracking_url, settings.tracking_urls)
-    renderer = EmailRenderer(files, shop=sender.name, language=settings.mail_language, links=links, brand=brand)
+    renderer = EmailRenderer(files, shop=sender.name, catalogs=load_catalogs(settings), links=links, brand=brand)
     if problems := (*files.problems, *find_problems(renderer)):
         raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
     pool = SmtpPool(server, threads=settings.mail_connections, deadline_s=settings.mail_timeout_s)

@@ -18,11 +18,13 @@ _MAX_LOGO_BYTES = 200_000
 
 
 def _build(context: AdapterContext) -> "SmtpNotifier":
+    from orderwright.application.translations.shop_details import ShopDetails
     from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
     from orderwright.infrastructure.gateways.mail.rendering import Brand
 
     settings = context.settings
-    brand = Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings))
+    details = ShopDetails.from_settings(settings)
+    brand = Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings), details=details)
     return smtp_notifier(settings, brand=brand, product_names=context.product_names)
 
 

@@ -1,57 +1,56 @@
 """Render the plain-text and HTML versions of an email from Jinja templates, for sending or for previews.
 
-The renderer tries the customer's language, then the shop's language, then English. It uses the first language that has
-a plain-text template for the email.
+An email comes from `branded/`, with the texts of the catalogs in `application/translations`.
 
-An email that the shop has not customized comes from `branded/`, which has the wording of each language and one layout
-for each part. Every other email comes from `templates/` and the shop's files. Shops extend and include the files in
-`templates/`, so their output must not change.
-
-If the shop overrides the plain-text template but not the HTML template, the email has no HTML version. The built-in
-HTML would not match the shop's wording.
+Earlier releases had a plain design with templates for each language, in `templates/`. Shops override, extend and include
+those files, so their output must not change, and new emails have none. An email keeps that design if the shop has
+overridden a file that it uses. If the shop overrides the plain-text template but not the HTML template, the email has
+no HTML version, because the built-in HTML would not match the shop's wording.
 """
 
 import re
-import traceback
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 
-from babel import Locale
-from jinja2 import StrictUndefined, TemplateRuntimeError, TemplateSyntaxError, pass_context
-from jinja2.loaders import FunctionLoader, PackageLoader
+from jinja2 import Environment, StrictUndefined, TemplateRuntimeError, pass_context
+from jinja2.loaders import FunctionLoader
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
-from orderwright.application.queries.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.application.files.file_problem import FileProblem, template_problem
+from orderwright.application.queries.locale_formatting import amount, format_long_date, language_fallbacks
 from orderwright.application.settings.branding import Asset, text_color
+from orderwright.application.translations.catalogs import Catalogs, Translator, formatting_locale
+from orderwright.application.translations.shop_details import ShopDetails
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.gateways.mail import template_context
-from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
+from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateFiles
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
-ENGLISH = "en"
 MAX_SUBJECT_LENGTH = 200
 LOGO_CONTENT_ID = "logo@orderwright.invalid"
 
 _LOCALE_KEY = "_locale"
 _MAX_ITEMS = 100  # Gmail truncates an email at about 100 kB
 _NO_DETAILS = EmailDetails()
+_PLAIN_PARTIALS = ("_lines.txt", "_lines.html", "_link.txt", "_link.html", "_reason.html")
 _BLANK_LINES = re.compile(r"\n{3,}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Brand:
-    """The name, color and logo in the emails that the shop has not customized."""
+    """What the current design shows of the shop."""
 
     name: str
     color: str = "#1f4e79"
     logo: Asset | None = None
+    details: ShopDetails = field(default_factory=ShopDetails)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedEmail:
-    """A rendered email. `language` is the language of the template that was used. The HTML refers to `logo`."""
+    """A rendered email. `language` is the language of its texts. The HTML refers to `logo`."""
 
     subject: str
     text: str
@@ -63,80 +62,73 @@ class RenderedEmail:
 class RenderError(Poison):
     """Raised when a template cannot be rendered. `problem` gives the file and line."""
 
-    def __init__(self, problem: TemplateProblem) -> None:
+    def __init__(self, problem: FileProblem) -> None:
         self.problem = problem
         super().__init__(str(problem))
 
 
 class EmailRenderer:
-    """Thread-safe email renderer. `shop` is the shop name that custom templates show."""
+    """Thread-safe email renderer. `shop` is the shop name that templates of the plain design show."""
 
     def __init__(
         self,
         templates: TemplateFiles,
         *,
         shop: str,
-        language: str = ENGLISH,
+        catalogs: Catalogs | None = None,
         links: TrackingLinks | None = None,
         brand: Brand | None = None,
     ) -> None:
         self.files = templates.files
-        self.environment = _environment(templates)
-        self._branded = self.environment.overlay(
-            loader=PackageLoader(__package__, "branded"), autoescape=lambda name: name == "email.html"
-        )
+        self.branded_files = templates.branded
+        self.environment = _environment(templates.files, lambda name: name is None or not name.endswith(".txt"))
+        self._branded = _environment(templates.branded, lambda name: not str(name).endswith((".txt", ".jinja")))
         self._brand = brand or Brand(name=shop)
         self._shop = shop
-        self._language = self._validate_language(language)
+        self._catalogs = catalogs or Catalogs()
         self._links = links or TrackingLinks()
+        self._chosen_languages = {*self._catalogs.own, *self._check_shop_language()}
 
     def render(
         self, name: str, facts: template_context.Variables, *, order: str, to: str, details: EmailDetails = _NO_DETAILS
     ) -> RenderedEmail:
         """Render the template `name` for a decoded order ID and a customer name (`to`), or raise `RenderError`."""
         preferred = self._preferred_language(facts)
-        language = self._select_language(name, preferred)
-        locale_ = _select_locale(preferred, language)
+        plain_language = self._plain_language(name, preferred)
+        t = self._catalogs.translator(preferred)
+        if plain_language:
+            t = replace(t, language=plain_language, locale=formatting_locale(preferred, plain_language))
         values = {
             "status_url": "",
             **template_context.DEFAULTS.get(name, {}),
-            **template_context.build_context(facts, locale_, self._links),
-            **template_context.item_variables(details, locale_),
+            **template_context.build_context(facts, t.locale, self._links),
+            **template_context.item_variables(details, t.locale),
+            **t.variables(),
             "order": template_context.one_line(order),
             "name": template_context.one_line(to),
             "shop": self._shop,
-            "language": language,
-            "direction": "rtl" if locale_.character_order == "right-to-left" else "ltr",
-            _LOCALE_KEY: locale_,
+            _LOCALE_KEY: t.locale,
         }
-        if not self.is_customized(name, facts):
-            return self._render_branded(name, values, details, language, locale_)
-        text = f"{language}/{name}.txt"
-        html = f"{language}/{name}.html"
-        subject, body = self._split_subject(text, self._render_template(text, values))
-        has_html = html in self.files and self.files[html].is_custom >= self.files[text].is_custom
-        return RenderedEmail(
-            subject=subject,
-            text=body,
-            html=self._render_template(html, values) if has_html else None,
-            language=language,
-        )
+        if plain_language:
+            return self._render_plain(name, values, plain_language)
+        return self._render_branded(name, values, details, t)
 
     def is_customized(self, name: str, facts: template_context.Variables) -> bool:
-        """Return whether the shop overrides this email, or a built-in partial in the language of this email."""
-        language = self._select_language(name, self._preferred_language(facts))
-        own = (f"{name}.txt", f"{name}.html", "_lines.txt", "_lines.html", "_link.txt", "_link.html", "_reason.html")
-        paths = ["_layout.html", *(f"{language}/{file}" for file in own)]
-        return any(self.files[path].is_custom for path in paths if path in self.files)
+        """Return whether this email uses the plain design, because the shop has overridden one of its files."""
+        return bool(self._plain_language(name, self._preferred_language(facts)))
 
     def _render_branded(
-        self, name: str, values: Mapping[str, object], details: EmailDetails, language: str, locale_: Locale
+        self, name: str, values: Mapping[str, object], details: EmailDetails, t: Translator
     ) -> RenderedEmail:
+        if f"{name}.jinja" not in self.branded_files:
+            raise RenderError(FileProblem(file=f"{name}.jinja", message="email template not found"))
         brand = self._brand
+        locale_ = t.locale
         fee = details.return_fee
         outside = details.outside_refund
         values = {
             **values,
+            **brand.details.variables(t),
             "email": name,
             "max_items": _MAX_ITEMS,
             "shop": brand.name,
@@ -152,58 +144,70 @@ class EmailRenderer:
             "refunds_difference": details.refunds_difference,
             "includes_approval": details.approval == "is_unsent",
         }
-        text = self._branded.get_template("email.txt").render(values)
-        subject, body = self._split_subject(f"{language}/{name}.txt", text)
-        html = self._branded.get_template("email.html").render(values)
-        return RenderedEmail(subject=subject, text=body, html=html, language=language, logo=brand.logo)
+        text = _render_template(self._branded, self.branded_files, "email.txt", values)
+        html = _render_template(self._branded, self.branded_files, "email.html", values)
+        subject, body = _split_subject(self.branded_files["email.txt"], text)
+        return RenderedEmail(subject=subject, text=body, html=html, language=t.language, logo=brand.logo)
+
+    def _render_plain(self, name: str, values: Mapping[str, object], language: str) -> RenderedEmail:
+        text = f"{language}/{name}.txt"
+        html = f"{language}/{name}.html"
+        subject, body = _split_subject(self.files[text], _render_template(self.environment, self.files, text, values))
+        has_html = html in self.files and self.files[html].is_custom >= self.files[text].is_custom
+        return RenderedEmail(
+            subject=subject,
+            text=body,
+            html=_render_template(self.environment, self.files, html, values) if has_html else None,
+            language=language,
+        )
 
     def _preferred_language(self, facts: template_context.Variables) -> str:
-        return template_context.one_line(facts.get("language", "")) or self._language
+        return template_context.one_line(facts.get("language", "")) or self._catalogs.language
 
-    def _validate_language(self, language: str) -> str:
-        """Require all mandatory templates in the shop's language, instead of silently falling back to English."""
-        required = [name for name in template_context.EMAIL_SAMPLES if name not in template_context.OPTIONAL_EMAILS]
-        missing = [
-            name
-            for name in required
-            if not any(f"{tag}/{name}.txt" in self.files for tag in language_fallbacks(language))
-        ]
-        if missing:
-            raise Misconfigured(f"missing .txt email templates for language {language!r}: {', '.join(missing)}")
-        return language
+    def _plain_language(self, name: str, preferred: str) -> str:
+        """Return the language whose plain templates the shop has customized for this email, or "" if there is none.
 
-    def _select_language(self, name: str, preferred: str) -> str:
-        for language in (*language_fallbacks(preferred), *language_fallbacks(self._language), ENGLISH):
+        A built-in catalog alone does not take an email away from such templates, which may carry a legal notice.
+        """
+        for language in self._catalogs.candidates(preferred):
             if f"{language}/{name}.txt" in self.files:
-                return language
-        raise RenderError(TemplateProblem(file=f"{name}.txt", message="email template not found"))
+                own = (f"{name}.txt", f"{name}.html", *_PLAIN_PARTIALS)
+                paths = ["_layout.html", *(f"{language}/{file}" for file in own)]
+                return language if any(self.files[path].is_custom for path in paths if path in self.files) else ""
+            if language in self._chosen_languages:
+                break
+        return ""
 
-    def _render_template(self, template: str, values: Mapping[str, object]) -> str:
-        try:
-            return self.environment.get_template(template).render(values)
-        except TemplateSyntaxError as error:
-            problem = TemplateProblem(
-                file=error.filename or template, line=error.lineno, message=error.message or "invalid template syntax"
-            )
-            raise RenderError(problem) from None
-        except Exception as error:  # noqa: BLE001 - a template can raise any exception
-            # Report the innermost template line in the traceback.
-            paths = {file.path for file in self.files.values()}
-            frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in paths]
-            path, line = (frames[-1].filename, frames[-1].lineno or 0) if frames else (self.files[template].path, 0)
-            message = str(error) or type(error).__name__
-            raise RenderError(TemplateProblem(file=path, line=line, message=message)) from None
+    def _check_shop_language(self) -> list[str]:
+        """Require a catalog or the mandatory plain templates. Return the language's tags if only a catalog serves it."""
+        language = self._catalogs.language
+        tags = language_fallbacks(language)
+        required = [name for name in template_context.EMAIL_SAMPLES if name not in template_context.OPTIONAL_EMAILS]
+        if all(any(f"{tag}/{name}.txt" in self.files for tag in tags) for name in required):
+            return []
+        if not self._catalogs.has_language(language):
+            raise Misconfigured(f"mail_language {language!r} has no texts: add {language}.po to customer_translations")
+        return tags
 
-    def _split_subject(self, template: str, text: str) -> tuple[str, str]:
-        """Split rendered text into a single-line subject and a body."""
-        head, _, body = text.lstrip().partition("\n")
-        subject = " ".join(head.removeprefix("Subject:").split())
-        if not head.startswith("Subject:") or not subject:
-            problem = TemplateProblem(
-                file=self.files[template].path, line=1, message="the template must start with a `Subject: ...` line"
-            )
-            raise RenderError(problem)
-        return subject[:MAX_SUBJECT_LENGTH], _BLANK_LINES.sub("\n\n", body.strip()) + "\n"
+
+def _render_template(
+    environment: Environment, files: Mapping[str, TemplateFile], template: str, values: Mapping[str, object]
+) -> str:
+    try:
+        return environment.get_template(template).render(values)
+    except Exception as error:  # noqa: BLE001 - a template can raise any exception
+        paths = {file.path for file in files.values()}
+        raise RenderError(template_problem(error, paths, default=files[template].path)) from None
+
+
+def _split_subject(template: TemplateFile, text: str) -> tuple[str, str]:
+    """Split rendered text into a single-line subject and a body."""
+    head, _, body = text.lstrip().partition("\n")
+    subject = " ".join(head.removeprefix("Subject:").split())
+    if not head.startswith("Subject:") or not subject:
+        message = "the template must start with a `Subject: ...` line"
+        raise RenderError(FileProblem(file=template.path, line=1, message=message))
+    return subject[:MAX_SUBJECT_LENGTH], _BLANK_LINES.sub("\n\n", body.strip()) + "\n"
 
 
 class _Environment(ImmutableSandboxedEnvironment):
@@ -215,20 +219,14 @@ class _Environment(ImmutableSandboxedEnvironment):
         return template
 
 
-def _select_locale(preferred: str, language: str) -> Locale:
-    """Choose the formatting locale, keeping the customer's region: `de-AT` formats apply to the `de` template."""
-    regional = locale(preferred) if language in language_fallbacks(preferred) else None
-    return regional or locale(language) or Locale(ENGLISH)
-
-
-def _environment(templates: TemplateFiles) -> _Environment:
+def _environment(files: Mapping[str, TemplateFile], autoescape: Callable[[str | None], bool]) -> _Environment:
     def load(name: str) -> tuple[str, str, None] | None:
-        file = templates.files.get(name)
+        file = files.get(name)
         return None if file is None else (file.text, file.path, None)
 
     environment = _Environment(
         loader=FunctionLoader(load),
-        autoescape=lambda name: name is None or not name.endswith(".txt"),
+        autoescape=autoescape,
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,

@@ -79,7 +79,7 @@ DEFAULTS: Mapping[str, Variables] = {
 """The values of variables that a request may omit, by email."""
 
 OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "ready_for_pickup", *_RETURN_EMAILS})
-"""Emails that not every shop sends. A language may omit them, in which case English is used."""
+"""Emails that not every shop sends. A language of the plain design may omit them."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -114,13 +114,17 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
 
 
 def item_variables(details: EmailDetails, locale_: Locale) -> dict[str, object]:
-    """Return `items` and `removed_items`. A product without a name shows its SKU."""
+    """Return `items`, `removed_items` and `to_follow`, which has no prices. A product without a name shows its SKU."""
 
     def describe(item: PricedItem) -> dict[str, object]:
         price = amount(item.price, details.currency, locale_) if details.currency else ""
         return {"name": one_line(item.name) or one_line(item.sku), "quantity": item.quantity, "price": price}
 
-    return {"items": list(map(describe, details.items)), "removed_items": list(map(describe, details.removed))}
+    return {
+        "items": list(map(describe, details.items)),
+        "removed_items": list(map(describe, details.removed)),
+        "to_follow": [describe(item) | {"price": ""} for item in details.to_follow],
+    }
 
 
 def _split_lines(text: str) -> tuple[list[str], int]:

@@ -52,7 +52,7 @@ def test_the_customer_gets_one_email_for_each_step(stocked, inbox):
         stocked.do(command)
     expected = (
         "nicht zurücknehmen",
-        "Shop, Weg 1, 10115 Berlin",
+        "Weg 1",
         "Rücksendeetikett",
         "zurückerhalten",
         "Bestellnummer o1-R2",

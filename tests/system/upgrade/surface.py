@@ -343,9 +343,17 @@ def _templates() -> Entries:
         yield f"template {name}", sorted({*variables, *template_validation.COMMON_VARIABLES})
     emails = Path(template_context.__file__).with_name("templates")
     page = ROOT / "entrypoints/web/customer/templates"
-    for name, folder in {"emails": emails, "customer page": page}.items():
-        yield f"template files of {name}", sorted(path.relative_to(folder).as_posix() for path in folder.rglob("*.*"))
-    yield "template texts of customer page", list(tomllib.loads((page / "en.toml").read_text(encoding="utf-8")))
+    folders = {"emails": emails, "branded emails": emails.with_name("branded"), "customer page": page}
+    files = {name: [p.relative_to(folder).as_posix() for p in folder.rglob("*.*")] for name, folder in folders.items()}
+    if (page / "en.toml").exists():  # a release up to 0.4.0, in which shops could not override the branded emails
+        del files["branded emails"]
+        texts = list(tomllib.loads((page / "en.toml").read_text(encoding="utf-8")))
+    else:
+        files["customer page"] += ["de.toml", "en.toml"]  # the page still reads a shop's versions
+        texts = list(import_module("orderwright.application.translations.catalogs").builtin_texts()["en"])
+    for name, paths in files.items():
+        yield f"template files of {name}", sorted(paths)
+    yield "template texts of customer page", texts
 
 
 def _metrics() -> Entries:

@@ -6,7 +6,6 @@ import tomllib
 from collections import Counter
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import pytest
 
@@ -23,7 +22,6 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import NotifyCustomer, Refused
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.testing.pipeline import Pipeline
-from orderwright.entrypoints.web import customer
 from orderwright.entrypoints.web.customer.app import COOKIE, CustomerApplication
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import build_web_process
@@ -394,12 +392,6 @@ def test_a_wrong_setting_or_file_stops_the_start(tmp_path, settings, files, prob
             CustomerApplication(runtime)
         with pytest.raises(Misconfigured, match="serves nothing else"):
             build_web_process(runtime, ["customer", "api"], Address(), heartbeat=NullHeartbeat())
-
-
-def test_all_texts_are_translated():
-    templates = Path(customer.__file__).with_name("templates")
-    english, german = (tomllib.loads((templates / name).read_text("utf-8")) for name in ("en.toml", "de.toml"))
-    assert english.keys() == german.keys()
 
 
 def test_a_completed_return_names_its_fee(site):

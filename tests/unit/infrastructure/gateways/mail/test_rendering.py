@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.files.file_problem import FileProblem
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.domain.process.orders.notifications import list_lines
 from orderwright.domain.text import product as sku_text
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
-from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
+from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
 from tests.kit.emails import render
 from tests.kit.paths import ROOT
@@ -33,7 +34,7 @@ def write_template(tmp_path: Path) -> Write:
     return write
 
 
-def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:
+def check_templates(directory: Path | None) -> tuple[FileProblem, ...]:
     """Return the problems in a custom template directory, or an empty tuple if every email renders."""
     templates = template_files(directory)
     return (*templates.problems, *find_problems(EmailRenderer(templates, shop="Shop")))
@@ -46,7 +47,7 @@ def problems(directory: Path) -> list[str]:
 def test_builtin_templates_are_valid_and_have_html_versions() -> None:
     assert not check_templates(None)
     for name, samples in EMAIL_SAMPLES.items():
-        assert all(render(name, samples[-1], language=tag).html for tag in ("en", "de"))
+        assert all(render(name, samples[-1], language=tag).html for tag in ("en", "de", "fr"))
 
 
 def test_every_builtin_email_has_the_name_the_items_and_one_button_and_keeps_markup_as_text() -> None:
@@ -87,7 +88,8 @@ def test_a_custom_template_can_show_names_and_prices(write_template: Write, tmp_
         ("de-AT", "Ihre Erstattung: Bestellung 1001", "€\xa01.234,50"),
         ("DE_x", "Ihre Erstattung: Bestellung 1001", "1.234,50\xa0€"),
         ("en-GB", "Your refund: order 1001", "€1,234.50"),
-        ("fr", "Your refund: order 1001", "€1,234.50"),
+        ("fr", "Votre remboursement : commande 1001", "1\u202f234,50\xa0€"),
+        ("it", "Your refund: order 1001", "€1,234.50"),
         ("", "Your refund: order 1001", "€1,234.50"),
     ],
 )
@@ -173,7 +175,7 @@ def test_a_shop_adds_a_language(write_template: Write, tmp_path: Path) -> None:
     write_template("ar/refunded.html", "<p dir={{ direction }}>{{ name }}</p>")
     assert not problems(tmp_path)
     assert render("refunded", {**REFUND, "language": "ar-EG"}, directory=tmp_path).html == "<p dir=rtl>Ada</p>"
-    with pytest.raises(Misconfigured, match="templates for language 'ar': parcel_shipped"):
+    with pytest.raises(Misconfigured, match="mail_language 'ar' has no texts: add ar.po"):
         render("refunded", REFUND, directory=tmp_path, language="ar")
 
 
@@ -239,4 +241,4 @@ def test_a_custom_language_without_return_templates_stays_valid(write_template: 
         write_template(f"fr/{name}.txt", "Subject: Commande\n\nBonjour")
     write_template("fr/refunded.txt", "Subject: Remboursement\n\n{{ amount }}")
     assert problems(tmp_path) == []
-    assert render("return_received", {"return_number": "1"}, directory=tmp_path, language="fr").language == "en"
+    assert render("return_received", {"return_number": "1"}, directory=tmp_path, language="fr").language == "fr"
