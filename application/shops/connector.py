@@ -26,6 +26,7 @@ from orderwright.domain.errors import BreakerOpen, CommandRefused, OrderwrightEr
 from orderwright.domain.streams import require_order_id
 
 BATCH = 50
+MAX_COMPARISONS = 3  # of the stock in one pass: a sale can spoil the first, and the last confirms the second
 OVERLAP = timedelta(minutes=5)
 """How far a listing looks back, because a change can appear in the shop's list later than its time says."""
 SWEEP_INTERVAL = timedelta(hours=6)
@@ -92,7 +93,6 @@ class ShopConnector:
             has_waiting_orders = self.queue.gate and self.queue.gate.waiting
             if follower and (products is not None or has_waiting_orders):
                 products = yield from self._follow_stock(follower, products, errors, lease, limit_s)
-                yield from self._import_waiting_orders(cursor, lease, limit_s)
         except OrderwrightError as error:
             if not isinstance(error, BreakerOpen | StoreUnavailable):
                 self.store.save_error(self.name, str(error))
@@ -139,9 +139,10 @@ class ShopConnector:
     def _follow_stock(
         self, follower: StockFollower, products: Products | None, errors: list[str], lease: Lease, limit_s: float
     ) -> Generator[Entry, None, Products | None]:
-        """Compare the products, and once more if a figure needs its confirmation. Return the last read of them."""
+        """Compare the products, and again if a figure needs its confirmation. Return the last read of them."""
         must_read = products is None
-        for _ in range(2):
+        rising = set[str]()
+        for _ in range(MAX_COMPARISONS):
             if must_read:
                 products = self.stock.read()
                 cursor = self._cursor(None)
@@ -152,19 +153,25 @@ class ShopConnector:
             compared = follower.compare(products, self._cursor(None).position)
             errors[:] = compared.errors
             yield from compared.entries
+            rising = compared.rising()
             must_read = compared.needs_confirmation
             if not must_read:
                 break
+        yield from self._import_waiting_orders(rising, lease, limit_s)
         return products
 
-    def _import_waiting_orders(self, cursor: ShopCursor, lease: Lease, limit_s: float) -> Iterator[Entry]:
+    def _import_waiting_orders(self, rising: set[str], lease: Lease, limit_s: float) -> Iterator[Entry]:
         """Release the delayed orders, unless a backlog of unread ones has kept the follower from deciding."""
         gate = self.queue.gate
         has_backlog = self.store.has_unread(self.name) and self.store.due(self.name, 1)
         if gate and gate.waiting and not has_backlog:
-            for shop_order_id in sorted(gate.release(), key=lambda key: (len(key), key)):  # the oldest first
+            cursor = self._cursor(None)
+            for shop_order_id in gate.release(rising, cursor.position):
                 self.store.wake(self.name, shop_order_id)
             yield from self._process(cursor, lease, limit_s)
+            yield from (
+                Entry(key, "skip", "waits until a new quantity in the shop is confirmed") for key in list(gate.waiting)
+            )
 
     def _cursor(self, since: datetime | None) -> ShopCursor:
         """Return the stored cursor, or a new one. An earlier `since` moves the start date back."""

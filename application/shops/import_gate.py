@@ -5,25 +5,32 @@ and a backorder, moments before the missing units are booked.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from orderwright.application.ports.shop_store import ShopOrderRow
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.shops.saleable_stock import SaleableStock
 
-RETRY_DELAY = timedelta(minutes=1)  # applies only if the process ends before it releases the order
+RETRY_DELAY = timedelta(minutes=1)  # applies only if no pass releases the order earlier
+MAX_WAIT = timedelta(minutes=15)  # from the order's last change
+
+
+class _Wait(NamedTuple):
+    skus: set[str]  # encoded
+    until: datetime  # on the shop's clock
 
 
 @dataclass(slots=True)
 class ImportGate:
-    """`waiting` has the shop's IDs of the delayed orders. A released order passes at its next read."""
+    """`waiting` has the delayed orders by the shop's ID. A released order passes at its next read."""
 
     saleable: SaleableStock
     stock_includes_orders: bool
-    waiting: set[str] = field(default_factory=set)
+    waiting: dict[str, _Wait] = field(default_factory=dict)
     _released: set[str] = field(default_factory=set)
 
     def delay(self, rows: Sequence[ShopOrderRow], orders: Mapping[str, OrderSnapshot]) -> list[Outcome]:
@@ -36,24 +43,26 @@ class ImportGate:
             and order.status == "open"
         ]
         self._released -= orders.keys()
-        self.waiting -= orders.keys()
+        for row in rows:
+            self.waiting.pop(row.shop_order_id, None)
         needed = Counter[str]()
         for _, order in new:
             for line in order.lines:
                 needed[line.sku] += line.quantity
-        lacking = self.saleable.lacking(needed) - {""} if needed else set()
+        lacking = self.saleable.lacking(needed) if needed else {}
         outcomes = []
         for row, order in new:
-            if any(line.sku in lacking for line in order.lines):
-                self.waiting.add(order.id)
+            if skus := {sku for line in order.lines if line.sku for sku in lacking[line.sku]}:
+                self.waiting[order.id] = _Wait(skus, order.updated_at + MAX_WAIT)
                 included = order.reserved if self.stock_includes_orders else {}
                 delayed = replace(row, failures=0, uncounted=order.reserved, included=included)
                 outcomes.append(Outcome(row=delayed, delay=RETRY_DELAY, label=order.id))
         return outcomes
 
-    def release(self) -> set[str]:
-        """Return the waiting orders, and let them pass."""
-        released = self.waiting
-        self._released |= released
-        self.waiting = set()
-        return released
+    def release(self, rising: Collection[str], now: datetime) -> list[str]:
+        """Let the orders pass that lack none of the `rising` SKUs, or have waited too long. Return the oldest first."""
+        released = [key for key, wait in self.waiting.items() if wait.skus.isdisjoint(rising) or wait.until <= now]
+        for key in released:
+            del self.waiting[key]
+        self._released.update(released)
+        return sorted(released, key=lambda key: (len(key), key))

@@ -132,8 +132,8 @@ class SaleableStock:
                 found[sku] = SkuStock(levels, recorded_at, recipes.get(sku, ()))
         return found
 
-    def lacking(self, units: Mapping[str, int]) -> set[str]:
-        """Return those of the shop's SKUs for which the warehouses do not have these units available."""
+    def lacking(self, units: Mapping[str, int]) -> dict[str, set[str]]:
+        """Return, for each of the shop's SKUs, the encoded SKUs of which too few are available for all these units."""
         recipes = self.store.bundles.recipes({encode_id(sku) for sku in units})
         parts = {sku: recipes.get(encode_id(sku)) or (Component(sku=encode_id(sku), quantity=1),) for sku in units}
         needed = Counter[str]()
@@ -142,7 +142,7 @@ class SaleableStock:
         stocks = self._stocks(needed)
         for sku, levels in stocks.items():
             needed[sku] -= sum(level.allocatable() - level.backordered for level in levels.values())
-        return {sku for sku, recipe in parts.items() if any(needed[part.sku] > 0 for part in recipe)}
+        return {sku: {part.sku for part in recipe if needed[part.sku] > 0} for sku, recipe in parts.items()}
 
     def _quantities(
         self, products: Sequence[tuple[Product, Recipe]], uncounted: Counter[str], safety_stock: int

@@ -51,6 +51,10 @@ class Round:
     errors: list[str] = field(default_factory=list)
     needs_confirmation: bool = False
 
+    def rising(self) -> set[str]:
+        """Return the SKUs whose figure is higher than expected, and not confirmed yet."""
+        return {sku for sku, row in self.rows.items() if row.seen is not None and row.seen > (row.expected or 0)}
+
     def put(self, row: ShopStockRow) -> None:
         if row != self.rows.get(row.sku):
             self.rows[row.sku] = self.changed[row.sku] = row

@@ -66,17 +66,26 @@ def test_a_typed_change_is_booked_once_beside_open_orders(shop, change):
     assert doubts(shop) == []
 
 
-def test_a_typed_delivery_that_sells_at_once_is_booked(shop):
-    execute(shop, c.AdjustStock(warehouse(shop), "CUP", -20, reason="broken"))
+@pytest.mark.parametrize("sale_at", [1, 2, 4, 5])
+def test_a_typed_delivery_that_sells_during_a_pass_does_not_split_the_order(shop, sale_at):
+    def sell(_request):
+        if shop.fake.request_count == last_request + sale_at:
+            orders.append(shop.fake.checkout({"CUP": 3}))
+        return ""
+
+    execute(shop, c.AdjustStock(warehouse(shop), "CUP", -19, reason="broken"))
     shop.sync()
     add(shop, "CUP", 20)
-    order = shop.fake.checkout({"CUP": 2, "TEA": 1})
-    for _ in shop.passing(stock=False):
+    orders = []
+    last_request = shop.fake.request_count
+    shop.fake.fault = sell
+    for _ in range(4):
+        for _ in shop.passing():
+            shop.work()
         shop.work()
-    follow(shop)
-    assert (on_hand(shop, "CUP"), shop.fake.available("CUP"), doubts(shop)) == (20, 18, [])
-    is_confirmed_at_once = not shop.connector.calls.api.listing_lag
-    assert len(parcels(shop, order)) == (1 if is_confirmed_at_once else 2)
+        shop.advance(200)
+    assert parcels(shop, *orders) == [{"CUP": 3}]
+    assert (on_hand(shop, "CUP"), shop.fake.available("CUP"), doubts(shop)) == (21, 18, [])
 
 
 def test_without_the_setting_the_shops_figure_is_overwritten_and_no_product_is_taken(connect_in_memory):

@@ -7,7 +7,7 @@ and the shop offers what no order needs. A clerk counts a product only if an ite
 
 from collections import Counter
 from contextlib import suppress
-from itertools import islice
+from itertools import accumulate, islice
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused, Transient
@@ -42,7 +42,7 @@ class StockHistory:
         self.trace = []
         self.done = Counter()
         self.taken = {"CUP", "TEA"}  # the SKUs that the connector knew at the last review
-        self.typed = set()  # the SKUs that staff have typed since then
+        self.typed = {}  # by SKU, the changes that staff have typed since then, latest first
         self.has_delayed_write = False
         shop.advance(3)
 
@@ -149,13 +149,18 @@ class StockHistory:
         return key, self.sync()
 
     def type_stock(self):
+        """Leave out a documented limit: a write without a reply hides a change of its size, or overwrites it later."""
         sku = self.choose(self.shelf)
         change = self.rng.choice([-2, -1, 4, 9])
         if self.shelf[sku] + change < self.needed(sku) or self.fake.available(sku) + change < 0:
             raise NotPossible
+        changes = [change, *self.typed.get(sku, ())]
+        row = self.shop.connector.store.stock_rows("main").get(sku)
+        if row and row.writing and (self.has_delayed_write or abs(row.writing) in map(abs, accumulate(changes))):
+            raise NotPossible
         self.fake.type_stock(sku, self.fake.stock_figure(sku) + change)
         self.shelf[sku] += change
-        self.typed.add(sku)
+        self.typed[sku] = changes
         return sku, change
 
     def book_here(self):
@@ -220,8 +225,8 @@ class StockHistory:
         self.fake.finish_delayed()
         for _ in range(12):
             self.shop.advance(4000)
-            entries = [entry for entry in self.shop.sync() if entry.action not in {"skip", "stock kept"}]
             self.shop.work()
+            entries = [entry for entry in self.shop.sync() if entry.action not in {"skip", "stock kept"}]
             self.trace.append([tuple(entry) for entry in entries])
             rows = self.shop.connector.store.stock_rows("main").values()
             if not entries and all(row.seen is None and not row.writing for row in rows):
@@ -240,7 +245,7 @@ class StockHistory:
                 self.shop.pipeline.client.execute(count)
                 self.catch_up()
         self.taken = set(self.skus)
-        self.typed = set()
+        self.typed = {}
         self.has_delayed_write = False
         self.returnable += self.reported_later
         self.reported_later = []
