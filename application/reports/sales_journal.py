@@ -102,6 +102,7 @@ class _Journal:
         self._sold = Amounts()
         self._reduced = Amounts()
         self._unitemized = 0  # the part of `_reduced` that refunds without goods have caused
+        self._named = Amounts()  # the part of it that refunds of goods or shipping have caused
         self._has_sold_shipping = False
         self._paid_elsewhere = 0
         self._refunded = 0
@@ -178,6 +179,10 @@ class _Journal:
             return Amounts()
         refunds = _approved_refunds(view, min(self._repaid_refunds, money.repaid))
         itemized = self._itemized(view, refunds)
+        named = itemized - self._named
+        self._named = itemized
+        if money.repaid == self._repaid and 0 < named.total <= self._shop_refunds.total:  # it has settled a return
+            self._shop_refunds -= Amounts(total=named.total, tax=named.tax, other=named.total - named.tax)
         # Once a refund by amount has reduced the sales, a later payment cannot make it the refund of a prepayment.
         by_amount = sum([refund.paid for refund in refunds if not (refund.units or refund.shipping)])
         rest = max(min(self._unitemized, by_amount), money.returned - itemized.total - self._prepayment(view, money))

@@ -50,9 +50,8 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         cause = f"{format_money(new_refund)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
-        if new_refund.amount > itemized and is_before_shipping:
-            is_in_doubt = _may_cover_a_unit(draft.view, unexplained)
-            draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=is_in_doubt)
+        if new_refund.amount > itemized and is_before_shipping and _may_cover_a_unit(draft.view, unexplained):
+            draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
     _check_earlier_refunds(draft, order)
 
 

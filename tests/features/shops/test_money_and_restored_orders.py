@@ -77,7 +77,7 @@ def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connec
 def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(connect_in_memory):
     shop = connect_in_memory(settings=STAFF, poll_s=1)
     order = shop.order()
-    shop.fake.refund(order, amount=150)
+    shop.fake.refund(order, amount=500)
     shop.advance(600)
     shop.settle()
     shop.execute(c.ReleaseOrder, order, name="shop-1")
@@ -87,9 +87,9 @@ def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(c
     shop.settle()
     assert shop.problems(order) == ["The shop has refunded EUR 0.00 in total, which is less than before"]
     shop.follow_advice(order)
-    shop.fake.refund(order, amount=150)
+    shop.fake.refund(order, amount=500)
     shop.settle()
-    assert shop.problems(order) == ["The shop has refunded EUR 1.50 in total, after a refund was deleted"]
+    assert shop.problems(order) == ["The shop has refunded EUR 5.00 in total, after a refund was deleted"]
 
 
 def test_nothing_is_owed_for_an_unpaid_order_until_the_customer_pays_too_much(connect_in_memory, platform):
@@ -477,3 +477,14 @@ def test_a_refund_in_the_shop_does_not_cover_a_parcel_that_shipped_later(connect
     shop.settle()
     shop.follow_advice(order, kinds={"undelivered"})
     assert [refund.amount.amount for refund in shop.view(order).process.outside_refunds] == [995]
+
+
+def test_small_refunds_stop_an_order_only_once_they_could_pay_for_a_unit(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 1})
+    shop.fake.refund(order, amount=590)
+    shop.settle()
+    assert (shop.problems(), dict(shop.view(order).order.holds)) == ([], {})
+    shop.fake.refund(order, amount=405)
+    shop.settle()
+    assert shop.problems() == ["EUR 4.05 was refunded in the shop, but the refund does not say for which goods"]

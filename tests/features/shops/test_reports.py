@@ -63,6 +63,13 @@ def test_a_return_that_the_shop_has_refunded_shows_that_refund(shop, order):
     price = refund(shop, order, {"CUP": 1})
     shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="none")
     assert settlements(shop) == [("refunded_in_shop", price)]
+    tax = shop.view(order).placed.lines[0].tax // 2
+    refund(shop, order, amount=100)
+    assert sales(shop.memory.store, "type goods other total repaid")[1:] == [
+        ("refund", 0, tax - price, -price, price),
+        ("adjustment", tax - price, price - tax, 0, 0),  # the settlement says which goods it was for
+        ("refund", 0, -100, -100, 100),
+    ]
 
 
 def test_a_later_refund_adds_a_row_once_it_covers_the_return(shop, order):

@@ -173,8 +173,6 @@ def test_a_debt_that_staff_may_be_paying_is_left_to_them_for_good(shop, cause):
     else:
         if cause == "earlier refund":
             shop.fake.refund(order, amount=150)
-            shop.settle()
-            shop.execute(c.ReleaseOrder, order, name="shop-1")
         elif cause == "older debt":
             shop.fake.set_quantity(order, "CUP", 2)
         elif cause == "on hold":

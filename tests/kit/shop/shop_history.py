@@ -41,6 +41,7 @@ class Order:
     paid: int = 0
     repaid: int = 0  # outside the shop
     waived: int = 0
+    goodwill: int = 0  # the small refunds that name no goods
     most_wanted: Counter = field(default_factory=Counter)
     returned: Counter = field(default_factory=Counter)  # refunded after the shop knew that they had shipped
     back: Counter = field(default_factory=Counter)  # returned, restocked in the shop, and not yet received
@@ -116,6 +117,7 @@ class History(Facts):
             with suppress(NotPossible):
                 result = action()
                 order.tags.add(name)
+                order.goodwill += SMALL_REFUND * name.startswith("refund_amount")
                 if name in {"set_quantity", "refund_pending", "refund"} and not self.shop.id(order.id):
                     order.tags.add(f"{name} before the import")
                 if name == "delete" and order.has_unread_restock and not self.is_woocommerce:
@@ -419,8 +421,6 @@ class History(Facts):
         order.is_told |= not item.problem.startswith("The order was restored")
         if action.name is not ActionName.RELEASE_HOLD:
             return
-        if "does not say for which goods" in item.problem and not action.when:
-            order.waived += SMALL_REFUND  # it is less than any unit costs, so the clerk takes it for goodwill
         view = self.shop.view(order.id)
         address = self.shop.runtime.storage.key_store().decrypt_person(view.order.placed.person).ship_to
         with suppress(CommandRefused):
@@ -482,7 +482,8 @@ class History(Facts):
             return
         assert not order.tags & {"flag_risk", "dispute"}, f"{order.id} ships although its payment is in doubt"
         price = _value(self.kept(order) & self.wanted(order)) + SHIPPING
-        is_paid = price <= self.net_payment(order) + order.waived + ROUNDING
+        goodwill = min(order.goodwill, min(PRICES[sku] for sku in free + left) - 2 * ROUNDING)  # it pays for no unit
+        is_paid = price <= self.net_payment(order) + order.waived + goodwill + ROUNDING
         is_unknown = self.is_woocommerce and "set_quantity before the import" in order.tags  # a documented limit
         assert is_paid or order.is_paid_later or is_unknown, f"{order.id} ships after its money was returned"
 

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 from typer.testing import CliRunner
 
+from orderwright import commands as c
 from orderwright.application.shipping.batch_shipping import BatchShipper
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.entrypoints.cli.registry import app
@@ -128,3 +129,40 @@ def test_emails_name_the_order_by_the_shops_number(connect_in_memory):
     shop = connect_in_memory(emails="orderwright")
     numbered(shop, "LG-2432")
     assert {facts["order_number"] for _, facts in shop.memory.emails()} == {"LG-2432"}
+
+
+def test_staff_finish_each_kind_of_return_with_one_form(connect):
+    shop = connect(settings=STAFF, start=False, include_unpaid=True, publish_stock=True)
+    older = shop.fake.checkout({"CUP": 2})
+    shop.fake.ship(older)
+    shop.advance(600)
+    shop.sync(since=shop.start)
+    refunded, owed, refused = (shop.order({"TEA": 1}, method=method) for method in ("", "", "cod"))
+    for order in (refunded, owed, refused):
+        shop.ship(order)
+    shop.settle()
+    shop.fake.refund(older, {"CUP": 1})
+    shop.fake.refund(refunded, {"TEA": 1})
+    shop.execute(c.RefundOrder, owed, lines={1: 1})
+    shop.fake.cancel(refused)
+    shop.settle()
+    staff = browser(shop)
+    page = staff.page("/attention")
+    assert "wp-admin" not in page.text
+    assert staff.get(f"/open-in-shop/{owed}").location == f"{shop.fake.url}/wp-admin/post.php?post={owed}&action=edit"
+    receive, restock, restock_older = (
+        next(link for link in page.links if link.startswith(f"/{path}/"))
+        for path in ("receive-return", "resolve-parcel", "restock-shop-order")
+    )
+    assert "The shop has already refunded €4.99 for these goods." in staff.page(receive).text
+    assert "Refund of €4.99" in staff.follow(staff.confirm(staff.review(receive, "/receive-return/")))
+    assert "No compensation" in staff.follow(staff.confirm(staff.review(restock, "/resolve-parcel/")))
+    assert "restocked shortly" in staff.follow(staff.submit(restock_older, "/restock-shop-order/"))
+    shop.settle()
+    shop.advance(5)
+    shop.fake.refund(older, {"CUP": 1})
+    shop.settle()
+    run(shop, MANUAL.span("orderwright shops restock").replace("ID", older))
+    shop.settle()
+    assert [item.order_id for item in shop.items()] == [owed]
+    assert (shop.fake.available("CUP"), shop.fake.available("TEA")) == (22, 19)
