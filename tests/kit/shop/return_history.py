@@ -310,8 +310,8 @@ class ReturnHistory(Facts):
                 if item.kind is Kind.MONEY_OWED:
                     self.repay(order, item)
                     return True
-                is_unrefunded = ActionName.REFUND_RETURN in names and self.paid_back(order) >= order.promised
-                if not (is_unrefunded and self.scripts) and names != {ActionName.OPEN_IN_SHOP, ActionName.DISMISS}:
+                awaits_refund = ActionName.REFUND_RETURN in names and self.paid_back(order) >= order.promised
+                if not (awaits_refund and self.scripts) and item.actions[0].name is not ActionName.OPEN_IN_SHOP:
                     self.done["items"] += 1
                     return self.clerk.follow(order_id, item)
         return False

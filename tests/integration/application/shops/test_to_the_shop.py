@@ -105,7 +105,7 @@ def test_a_return_is_owed_until_the_shop_refunds_it_and_an_earlier_refund_is_not
     receive_return(1)
     shop.execute(SettleReturn, order, number=1, resolution="refund")
     [item] = shop.items(order)
-    assert (item.amount.amount, item.action[:24]) == (995, "Refund it in the shop, w")
+    assert (item.amount.amount, item.action[:21]) == (995, "Refund it in the shop")
     shop.fake.refund(order, {"CUP": 1})
     shop.settle()
     assert shop.problems() == []
