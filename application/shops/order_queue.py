@@ -109,9 +109,19 @@ class OrderQueue:
             self.follower.record(orders.values())
         return orders
 
-    def _reread(self, row: ShopOrderRow, *, written: int = 0, incident: str = "", may_refund: bool = False) -> Outcome:
+    def _reread(
+        self,
+        row: ShopOrderRow,
+        *,
+        written: int = 0,
+        incident: str = "",
+        may_refund: bool = False,
+        has_refund_failed: bool = False,
+    ) -> Outcome:
         order = self._fetch([row.shop_order_id]).get(row.shop_order_id)
-        outcome = self.orders.update(row, order, written=written, incident=incident, may_refund=may_refund)
+        outcome = self.orders.update(
+            row, order, written=written, incident=incident, may_refund=may_refund, has_refund_failed=has_refund_failed
+        )
         return self.counter.book(outcome, order)
 
     def _write(self, outcome: Outcome, row_before_read: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
@@ -172,11 +182,13 @@ class OrderQueue:
             return outcome
         amount = format_money(outcome.refund_due)
         cause = "it does not list the refund as paid"
+        has_failed = False
         try:
             self._send(partial(self.calls.api.refund, outcome.order, request), lease)
         except (errors.Transient, errors.Poison) as error:
             cause, _ = split_quote(str(error))
-        outcome = self._reread(outcome.row)
+            has_failed = not isinstance(error, errors.OutcomeUnknown)
+        outcome = self._reread(outcome.row, has_refund_failed=has_failed)
         if outcome.order and request.number in outcome.order.paid_requests:
             yield Entry(outcome.label, "refund", amount)
         else:

@@ -98,6 +98,7 @@ class SyncShopOrder(OrderCommand):
     written: int = 0
     incident: str = ""
     may_refund: bool = False
+    has_refund_failed: bool = False
     restore: Restore | None = None
     successor: OrderView | None = field(default=None, repr=False)
     results: list[SyncResult] = field(default_factory=list)
@@ -164,7 +165,7 @@ class SyncShopOrder(OrderCommand):
         _end_irrelevant_differences(draft, order)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
-        refund_due = refund_requests.review_debt(draft, order, self.restore)
+        refund_due = refund_requests.review_debt(draft, order, self.restore, has_failed=self.has_refund_failed)
         refund = refund_requests.record_request(draft, order, refund_due) if refund_due and self.may_refund else None
         has_work = bool(report) or draft.view.has_unshipped_goods()
         has_shipped_all = bool(draft.view.process.shop.reports) and not has_work

@@ -107,11 +107,12 @@ class ShopOrders:
         written: int = 0,
         incident: str = "",
         may_refund: bool = False,
+        has_refund_failed: bool = False,
     ) -> Outcome:
         """Bring an imported order in line with the shop. With `may_refund`, the caller sends the outcome's `refund`."""
         command = replace(self._command(decode_id(row.order_id), order), written=written, incident=incident)
-        if may_refund:
-            command = replace(command, may_refund=True, restore=self._handler.store.latest_restore())
+        restore = self._handler.store.latest_restore() if may_refund else None
+        command = replace(command, may_refund=may_refund, has_refund_failed=has_refund_failed, restore=restore)
         self._handler.execute(command, actor=self._actor, dry_run=self._dry_run)
         result = command.results[-1]
         if order and result.is_other_order:

@@ -33,13 +33,16 @@ from orderwright.domain.process.shops.changes import open_conflicts, rounding_to
 from orderwright.domain.values import by_line, format_money
 
 
-def review_debt(draft: Draft, order: OrderSnapshot, restore: Restore | None) -> int:
+def review_debt(draft: Draft, order: OrderSnapshot, restore: Restore | None, *, has_failed: bool) -> int:
     """Record the outcome of the last request, and leave to staff what must not be sent. Return the amount to send now.
 
     Call this after the refunds were recorded. `restore` is the latest restore of Orderwright's database.
+    `has_failed` means that the shop is certainly not executing the last request.
     """
     before = draft.last_read
     status = _status(draft, order)
+    if status and (has_failed or before.refund_status == "unconfirmed"):
+        status = "unconfirmed"
     own_refund = 0
     requests = draft.view.process.shop.refund_requests
     if requests and before.refund_status and not status:

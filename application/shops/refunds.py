@@ -192,15 +192,19 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
 def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     """Return how much of the shop's refunds now counts as a repayment. `new_refund` was made since the last read.
 
-    A new refund pays the open debt, and then confirms what an operator has already recorded as settled. An earlier one
-    counts only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
+    A new refund pays the open debt. Unless it names other goods, it then confirms what an operator has already recorded
+    as settled. An earlier one counts only if it names the cancelled units, if the whole order is cancelled, or if an
+    operator cancels units of its value while it holds the order.
     """
     view = draft.view
     recorded = view.process.shop
     refunded = max(0, recorded.refunded - draft.new_read.surplus)  # including `new_refund`
     unexplained = refunded - draft.new_read.explained
     # A new refund first returns what was overpaid before the import, unless it has the amount of the open debt.
-    by_new_refund = new_refund if _equals_open_debt(view, new_refund) else min(new_refund, max(0, unexplained))
+    for_debts = max(new_refund - returns.refunded_for_other_goods(draft, order, new_refund), unsettled_debt(view))
+    by_new_refund = (
+        new_refund if _equals_open_debt(view, new_refund) else max(0, min(new_refund, unexplained, for_debts))
+    )
 
     itemized = recorded.itemized - _wrongly_itemized(draft, order)
     for_unknown_goods = min(unexplained, recorded.refunded - itemized)
@@ -213,7 +217,9 @@ def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> i
         return max(by_new_refund, min(for_unknown_goods, unsettled_debt(view)))
     if _equals_open_debt(view, for_unknown_goods) and _was_cancelled_while_in_doubt(draft):
         return max(by_new_refund, for_unknown_goods)
-    return by_new_refund
+    explained_by_cancellations = max(0, draft.new_read.explained - outside_account(view).approved)
+    for_cancelled = returns.refunded_for_cancelled_units(draft, order) - explained_by_cancellations
+    return max(by_new_refund, min(for_cancelled, unexplained, unsettled_debt(view)))
 
 
 def _record_as_explained(draft: Draft, repaid: int) -> None:

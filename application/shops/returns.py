@@ -20,6 +20,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import after
 from orderwright.domain.process.core.shop_connection import ShopLine
+from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.payments.refunds import refunded_units
 from orderwright.domain.process.returns import eligibility, refund_coverage
 from orderwright.domain.process.shops.changes import rounding_tolerance, undeducted_refunds
@@ -67,7 +68,7 @@ def follow_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     places = [_place(draft, view, item, by_line(item.opened.units) - _refunded(item)) for view, item in returns]
     taken_back = _taken_back(draft, order)
     matched = _totals([_place(draft, view, item, _refunded(item)) for view, item in returns])
-    unmatched = taken_back - matched - draft.totals(eligibility.units_of(draft.view, refunded_units(draft.view)))
+    unmatched = _without_debt(draft, order, new_refund) - matched
     restocked = _totals([place for place in places if place.item and _is_restocked(draft, place.item)])
     certain = taken_back - (draft.shipped() - _totals(places))
     quantities = (unmatched & (_newly_named(order, new_refund) | restocked)) | certain
@@ -76,6 +77,18 @@ def follow_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     for place, units in _distribute(quantities, places):
         total += _record_refund(draft, order, place, units, available - total)
     return total
+
+
+def refunded_for_other_goods(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
+    """Return the part of a new refund that names shipped units for which staff have approved no refund here."""
+    return sum(_paid_for(order.refunds, _newly_named(order, new_refund) & _without_debt(draft, order, new_refund)))
+
+
+def refunded_for_cancelled_units(draft: Draft, order: OrderSnapshot) -> int:
+    """Return what the shop has refunded for the units of a line beyond all those that have shipped or will."""
+    kept = draft.kept()
+    for_goods, _ = _paid_for(order.refunds, Counter({line.id: line.refunded for line in order.lines}) - kept)
+    return for_goods
 
 
 def unassigned_refunds(draft: Draft) -> int:
@@ -162,6 +175,21 @@ def _taken_back(draft: Draft, order: OrderSnapshot) -> Counter[str]:
         if line.refunded:  # the platform does not say which units it refunded, so unshipped units count first
             units[line.id] = shipped[line.id] - unreported[line.id] - (line.quantity - line.refunded)
     return +units
+
+
+def _without_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> Counter[str]:
+    """Return the refunded shipped units, except those whose refund staff have approved here.
+
+    A refund that was made after all debts had been repaid is for none of those.
+    """
+    view = draft.view
+    taken_back = _taken_back(draft, order)
+    units = taken_back - draft.totals(eligibility.units_of(view, refunded_units(view)))
+    repayments = draft.initial.process.repayments
+    is_after_repayment = repayments and order.refunds and order.refunds[-1].at > repayments[-1].at
+    if is_after_repayment and outside_account(draft.initial).unsettled <= 0:
+        units |= taken_back & _newly_named(order, new_refund)
+    return units
 
 
 def _not_back(item: Return) -> Counter[int]:

@@ -240,3 +240,28 @@ def test_money_that_repays_another_debt_settles_no_return(connect_in_memory):
     shop.fake.refund(order, {"CUP": 1}, restock=False)
     shop.settle()
     assert shop.view(order).returns.by_number[1].shop_refund is None
+
+
+@pytest.mark.parametrize("sku", ["CUP", "TEA"])
+def test_a_refund_is_not_taken_for_a_debt_that_staff_had_repaid_by_transfer(connect_in_memory, sku):
+    shop = connect_in_memory(settings=STAFF, follow_stock=True)
+    order = delivered(shop, {"CUP": 2, "TEA": 1})
+    shop.execute(c.RefundOrder, order, lines={1: 1})
+    shop.follow_advice(order)
+    shop.advance(60)
+    shop.fake.refund(order, {sku: 1})
+    shop.settle()
+    assert (outcome(shop.view(order)), shop.problems()) == (("settled", 995 if sku == "CUP" else 499), [])
+
+
+@only_woocommerce
+def test_a_refund_of_a_whole_line_covers_its_unshipped_unit_when_staff_cancel_that(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 3})
+    shop.ship(order, lines={1: 2})
+    shop.settle()
+    shop.fake.refund(order, {"CUP": 3}, restock=False)
+    shop.settle()
+    shop.execute(c.CancelOrder, order)
+    shop.settle()
+    assert [item for item in shop.items(order) if item.kind == "money_owed"] == []

@@ -112,6 +112,17 @@ def test_only_a_confirmed_refund_counts_and_none_is_sent_again(shop, outcome):
     assert (paid(shop, order), len(shop.fake.refund_requests), shop.problems()) == ([995], 1, [])
 
 
+def test_a_request_that_the_shop_rejects_is_listed_at_once(shop):
+    order = returned(shop)
+    shop.fake.can_write = False
+    for _ in range(2):
+        shop.settle()
+        assert (paid(shop, order), shop.problems()) == (
+            [],
+            ["EUR 9.95 is owed to the customer after a cancellation or refund"],
+        )
+
+
 def test_a_crash_after_the_intent_leaves_the_refund_to_a_person(shop, monkeypatch):
     def crash(*_):
         raise SystemExit
