@@ -5,6 +5,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.shops.stock_follower import StockFollower
 from orderwright.domain.process.core.attention_item import ActionName
+from orderwright.entrypoints.web.dashboard.action_buttons import Button, buttons
 from orderwright.models import BundleComponent
 from tests.kit.shop.connected import STAFF
 from tests.kit.shop.stock_history import is_stock_write, levels
@@ -279,6 +280,13 @@ def test_an_order_of_a_sold_out_product_is_imported_in_the_same_pass(shop):
     assert shop.view(shop.order({"CUP": 1})).order.backorders
 
 
+def test_the_item_for_a_sku_that_the_connector_does_not_take_offers_receive(connect):
+    shop = connect(settings=STAFF)
+    shop.fake.add_product("SCARF", stock=5)
+    [item] = shop.items(shop.order({"SCARF": 1}))
+    assert Button("receive_form", "Receive", {"warehouse": None, "sku": "SCARF"}) in buttons(item.actions)
+
+
 def test_a_product_has_the_shops_name_before_any_order_names_it(connect):
     shop = connect(**FOLLOW)
     shop.work()
@@ -317,6 +325,18 @@ def test_an_uncounted_product_ships_in_the_same_parcel_and_can_be_edited_cancell
     shop.settle()
     assert shop.fake.state(order) == "completed"
     assert shop.problems() == []
+
+
+def test_a_return_of_an_uncounted_product_can_be_restocked_and_leaves_it_uncounted(shop):
+    shop.fake.add_product("CARD", stock=None)
+    order = shop.order({"CARD": 2})
+    shop.ship(order, tracking="T1")
+    shop.settle()
+    shop.execute(c.CreateReturn, order, lines={1: 1})
+    shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="none")
+    follow(shop)
+    assert parcels(shop, shop.order({"CARD": 5})) == [{"CARD": 5}]
+    assert (shop.fake.stock_figure("CARD"), doubts(shop)) == (None, [])
 
 
 def test_a_bundle_with_an_uncounted_component_is_limited_by_the_others(connect):
