@@ -38,6 +38,7 @@ class Checks:
     simulated_services: Check
     required_settings: Check
     recommended_settings: Check
+    customer_messages: Check
     gateway: Check
     services: Mapping[str, Check]
     """Whether each service responds and accepts the credentials, by service name."""
@@ -104,6 +105,7 @@ def _examine_services(checks: Checks, run: RunCheck) -> Iterator[Finding]:
         return
     yield from run("required settings", checks.required_settings)
     yield from run("recommended settings", checks.recommended_settings)
+    yield from run("customer messages", checks.customer_messages)
     yield from run("gateway", checks.gateway)
     for name, check in checks.services.items():
         findings = run(f"{name} service", check)

@@ -23,10 +23,11 @@ from orderwright.application.shipping.batch_types import (
     check_batch_size,
     parse_parcel,
 )
-from orderwright.application.shipping.html_documents import HTML, Slip, render_slips
+from orderwright.application.shipping.html_documents import HTML
 from orderwright.application.shipping.label_defaults import LabelDefaults
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
+from orderwright.application.shipping.packing_slips import Slip, render_slips
 from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry
 from orderwright.application.shipping.printing import record_printed
 from orderwright.domain.bundles import as_ordered
@@ -232,6 +233,8 @@ class PrintBatchBuilder:
             barcode_number(next(event for event in parcel.events if event.stream == stream)),
             reason_not_to_ship(parcel.view, parcel.number),
             [(decode_id(units.sku), lines[units.line].name, units.quantity) for units in missing if units.quantity],
+            parcel.view.placed.language,
+            parcel.view.placed.ordered_at or parcel.view.placed.placed_at,
         )
 
     def _select(self, selection: Selection, document: Document) -> tuple[list[_Parcel], list[SkippedParcel], bool]:

@@ -14,6 +14,7 @@ from orderwright.application.doctor import (
     Check,
     Checks,
     backups,
+    customer_messages,
     encryption,
     etcd,
     installation,
@@ -30,6 +31,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import ServiceHealth
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping import packing_slips
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
@@ -60,6 +62,7 @@ def health_checks(
             installation.recommended_setting(setting.name, risk=setting.risk, choices=setting.choices)
             for setting in recommended_settings(settings)
         ],
+        customer_messages=lambda: customer_messages.examine(settings, packing_slips.template_problems(settings)),
         gateway=lambda: installation.gateway(runtime.gateway, settings.gateway_url),
         services={name: _service(check) for name, check in runtime.gateway.service_checks(permissions=False).items()},
         permissions={

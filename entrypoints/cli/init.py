@@ -38,7 +38,7 @@ DESCRIPTIONS = {
     "alert_mail": "email address that receives alerts",
     "customer_url": "public URL of the customer's page, such as https://orders.shop.example",
     "time_zone": "the shop's time zone, such as America/New_York",
-    "ship_from": "sender address on labels by warehouse, as JSON",
+    "ship_from": "address for labels, packing slips, returns and pickups by warehouse, as JSON",
     "parcel_size_cm": "length, width and height of your usual box in centimeters, such as 30x20x10",
     "easypost_express_rates": "EasyPost's services for express orders, such as USPS:Express,UPSDAP:2ndDayAir",
 }
@@ -104,6 +104,7 @@ def init(
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)
         values |= _ask_for_recommended(cli, values)
+        values |= _ask_for_addresses(cli, values)
     values = _check(values)
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")
@@ -158,7 +159,8 @@ def _ask_until_valid(cli: Cli, values: Values, name: str) -> Values:
         try:
             for missing in missing_settings(_validate(known | answers)):
                 if missing.name.startswith("ship_from."):
-                    answers["ship_from"] = values.get("ship_from", {}) | _ask_for_sender(cli, missing.name)
+                    warehouse = missing.name.removeprefix("ship_from.")
+                    answers["ship_from"] = values.get("ship_from", {}) | _ask_for_sender(cli, warehouse)
                 else:
                     answers[missing.name] = _ask(missing.name, missing.choices, None)
             _check(known | answers)
@@ -185,6 +187,21 @@ def _ask_for_recommended(cli: Cli, values: Values) -> Values:
     return answers
 
 
+def _ask_for_addresses(cli: Cli, values: Values) -> Values:
+    """Return `ship_from` with an address for each warehouse. Customers need it even if no provider does."""
+    senders = values.get("ship_from", {})
+    for warehouse in _validate(values).warehouses:
+        while warehouse.id not in senders:
+            answered = senders | _ask_for_sender(cli, warehouse.id)
+            try:
+                _validate(values | {"ship_from": answered})
+            except Misconfigured as error:
+                cli.echo(str(error).replace(" (flag)", ""))
+            else:
+                senders = answered
+    return {"ship_from": senders}
+
+
 def _ask(name: str, description: str, default: str | None) -> str | None:
     """Return the answer, or None if it is empty. Without a default, the question is repeated until it has an answer."""
     from orderwright.application.settings.loader import is_secret
@@ -195,9 +212,8 @@ def _ask(name: str, description: str, default: str | None) -> str | None:
     return str(answer).strip() or None
 
 
-def _ask_for_sender(cli: Cli, name: str) -> Values:
-    warehouse = name.removeprefix("ship_from.")
-    cli.echo(f"Enter the sender's address on the labels of the warehouse {warehouse}.")
+def _ask_for_sender(cli: Cli, warehouse: str) -> Values:
+    cli.echo(f"Enter the address of the warehouse {warehouse}, for labels, packing slips, returns and pickups.")
     examples = {"region": "state or province, such as CA", "country": "two letters, such as US"}
     address = {}
     for field, default in _ADDRESS_QUESTIONS.items():

@@ -27,6 +27,7 @@ WARNINGS_WITHOUT_ALERT = frozenset(
         "personal data",
         "pooler",
         "recommended settings",
+        "shop address",
         "table access",
         # A separate alerts process need not have the workers' services:
         "gateway",

@@ -144,7 +144,7 @@ def _custom_files(directory: Path | None, builtin: Mapping[str, str]) -> dict[st
         custom = {path.name: read_text(path) for path in paths if path.suffix in {".html", ".css", ".toml"}}
     except (OSError, UnreadableTextError) as error:
         raise Misconfigured(f"customer_templates: {error}") from None
-    for name in custom.keys() - builtin.keys():
+    for name in custom.keys() - builtin.keys() - {"packing_slip.html"}:
         if not (locale(name.removesuffix(".toml")) if name.endswith(".toml") else name.startswith("_")):
             raise Misconfigured(
                 f"customer_templates: {name} is not used; name it like one of {', '.join(sorted(builtin))}, or start "

@@ -27,6 +27,8 @@ PROVIDERS = {
     "ORDERWRIGHT_MAIL_SERVICE": "smtp://orders@127.0.0.1:9",
     "ORDERWRIGHT_CUSTOMER_URL": "https://orders.shop.example",
 }
+ADDRESS = {"name": "Shop", "street": "Weg 1", "city": "Berlin", "region": "", "postal_code": "10115", "country": "DE"}
+ADDRESS |= {"phone": ""}
 MISSING = ["risk_service", "stripe_secret_key", "easypost_api_key", "warehouse_service", "ship_from.MAIN"]
 MISSING += ["mail_from", "mail_password"]
 
@@ -117,6 +119,8 @@ def test_a_terminal_asks_again_after_a_wrong_answer_and_shows_no_secret(tmp_path
         ("customer_url", "orders.shop.example"),
         ("customer_url", "https://orders.shop.example"),
         ("time_zone", ""),
+        *{**ADDRESS, "country": "Germany"}.items(),
+        *ADDRESS.items(),
     ]
     screen = answer_prompts(orderwright_command("init", "--risk-service", "rules"), answers, cwd=tmp_path)
     assert "it must start with sk_live_" in screen
@@ -124,6 +128,8 @@ def test_a_terminal_asks_again_after_a_wrong_answer_and_shows_no_secret(tmp_path
     settings, _ = load(environment={}, file=tmp_path / "orderwright.toml")
     assert settings.stripe_secret_key.get_secret_value() == "sk_test_hunter2"
     assert (settings.risk_service, settings.customer_url) == ("rules", "https://orders.shop.example")
+    assert "must be an ISO 3166 country code" in screen
+    assert settings.ship_from["MAIN"].street == "Weg 1"
 
 
 def test_init_worker_and_doctor_each_list_all_missing_settings_in_one_message(tmp_path):
@@ -175,4 +181,15 @@ def test_doctor_warns_without_an_alert_until_the_box_and_the_express_services_ar
     with Runtime(settings) as runtime:
         findings = list(health_checks(runtime).recommended_settings())
     assert [(finding.state, finding.fix.split("`")[1]) for finding in findings] == [("warn", name) for name in advised]
+    assert select_alerts(findings) == {}
+
+
+@pytest.mark.parametrize(("arguments", "states"), [((), ["warn"]), (("--ship-from", json.dumps({"MAIN": SENDER})), [])])
+def test_doctor_warns_without_an_alert_until_the_shop_has_an_address(program, tmp_path, arguments, states):
+    assert program.call("init", *OFFLINE, *arguments, "--config", "new/shop.toml").code == 0
+    settings, _ = load(environment={}, file=tmp_path / "new" / "shop.toml")
+    with Runtime(settings) as runtime:
+        findings = list(health_checks(runtime).customer_messages())
+    assert [finding.state for finding in findings] == states
+    assert all("[ship_from.MAIN]" in finding.fix for finding in findings)
     assert select_alerts(findings) == {}

@@ -1,0 +1,128 @@
+"""Render packing slips as one self-contained HTML file, each slip in its order's language.
+
+`packing_slip.html` in `customer_templates` replaces the part that the customer reads. The warnings for the packer stay
+above it, in English. A missing logo or a broken template must not stop the warehouse, so the slips then do without.
+"""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import structlog
+from jinja2 import ChoiceLoader, Environment, FunctionLoader, PackageLoader, PrefixLoader
+from markupsafe import Markup
+
+from orderwright.application.files.file_problem import FileProblem, template_problem
+from orderwright.application.files.text_files import read_text
+from orderwright.application.queries.locale_formatting import format_long_date
+from orderwright.application.settings.branding import read_logo, shop_name
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.html_documents import TEMPLATES, data_url
+from orderwright.application.shipping.pick_list import PickListEntry
+from orderwright.application.translations.catalogs import load_catalogs
+from orderwright.application.translations.shop_details import ShopDetails, address_lines
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.values import Address
+
+log = structlog.get_logger()
+
+_TEMPLATE = "packing_slip.html"
+
+
+class Slip(NamedTuple):
+    """The contents of a packing slip. `warning` says why the parcel must not ship, or is empty."""
+
+    parcel: PickListEntry
+    barcode: str
+    warning: str
+    backordered: Sequence[tuple[str, str, int]]  # SKU, name and quantity
+    language: str
+    ordered_at: datetime
+
+
+def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:
+    try:
+        return _render(slips, settings, settings.customer_templates)
+    except Exception as error:
+        if settings.customer_templates is None:
+            raise
+        # The error's text can quote the customer's data.
+        log.warning("packing slips use the built-in template; run `orderwright doctor`", error=type(error).__name__)
+        return _render(slips, settings, None)
+
+
+def template_problems(settings: Settings) -> list[FileProblem]:
+    """Render a sample slip with the shop's template, if it has one."""
+    directory = settings.customer_templates
+    if directory is None or not (directory / _TEMPLATE).exists():
+        return []
+    try:
+        _render([_sample(settings)], settings, directory)
+    except Exception as error:  # noqa: BLE001 - a template can raise any exception
+        paths = {str(path) for path in directory.iterdir()}
+        return [template_problem(error, paths, default=str(directory / _TEMPLATE))]
+    return []
+
+
+def _render(slips: Sequence[Slip], settings: Settings, directory: Path | None) -> bytes:
+    """Embed the shop's logo once for all slips."""
+    catalogs = load_catalogs(settings)
+    details = ShopDetails.from_settings(settings)
+    logo = _logo(settings)
+    template = _environment(directory).get_template(_TEMPLATE)
+    sheets = []
+    for slip in slips:
+        t = catalogs.translator(slip.language)
+        body = template.render(
+            **t.variables(),
+            **details.variables(t),
+            parcel=slip.parcel,
+            barcode=slip.barcode,
+            backordered=slip.backordered,
+            order_date=format_long_date(slip.ordered_at.astimezone(settings.zone), t.locale),
+            address_lines=partial(address_lines, locale=t.locale),
+            shop=shop_name(settings),
+            logo=bool(logo),
+            return_days=settings.return_window_days,
+            has_page=bool(settings.customer_url),
+        )
+        sheets.append({**t.variables(), "slip": slip, "body": Markup(body)})  # noqa: S704 - the template escapes
+    return TEMPLATES.get_template("packing_slips.html").render(sheets=sheets, logo=logo).encode()
+
+
+def _environment(directory: Path | None) -> Environment:
+    def load_custom(name: str) -> tuple[str, str, None] | None:
+        path = directory / name if directory else None
+        return (read_text(path), str(path), None) if path and path.is_file() else None
+
+    if directory is None:
+        return TEMPLATES
+    builtin = PackageLoader(__package__)
+    loaders = [FunctionLoader(load_custom), PrefixLoader({"builtin": builtin}), builtin]
+    return TEMPLATES.overlay(loader=ChoiceLoader(loaders))
+
+
+def _logo(settings: Settings) -> str:
+    try:
+        return data_url(*read_logo(settings.customer_logo)) if settings.customer_logo else ""
+    except Misconfigured as error:
+        log.warning("packing slips have no logo", reason=str(error))
+        return ""
+
+
+def _sample(settings: Settings) -> Slip:
+    parcel = PickListEntry(
+        order_id="1001",
+        parcel=1,
+        warehouse=settings.warehouses[0].id,
+        goods=[(1, "CUP", "Cup", 2)],
+        to=Address(name="Customer", street="1 Main Street", city="Bath", country="GB"),
+        service="standard",
+        note="Thank you",
+        tracking="1Z999",
+        due=None,
+        pickup=False,
+    )
+    return Slip(parcel, "1001", "", [("TEA", "Tea", 1)], "", datetime(2027, 1, 15, tzinfo=UTC))
