@@ -35,9 +35,8 @@ class Translator:
     texts: Mapping[str, Translation]
 
     def __call__(self, key: str, /, **values: object) -> str:
-        text = self.texts[key]
         count = values.get("count")
-        return text.forms[text.select(count) if isinstance(count, int) else 0].format(**values)
+        return self.texts[key].form(count if isinstance(count, int) else 1).format(**values)
 
     def variables(self) -> dict[str, object]:
         """Return the template variables `t`, `language` and `direction`."""

@@ -29,6 +29,10 @@ class Translation:
     forms: tuple[str, ...]
     select: Callable[[int], int] = lambda _count: 0
 
+    def form(self, count: int) -> str:
+        """Return the form for a count. If the catalog omits the one for millions, return the last that it has."""
+        return self.forms[self.select(count)] or next(filter(None, reversed(self.forms)), "")
+
     def placeholders(self) -> set[str]:
         """Return the placeholders as they are written, such as `{order}`. Raises `ValueError` for a stray brace."""
         return {
@@ -116,8 +120,9 @@ def _mistakes(message: Message, translation: Translation, english: Texts) -> Ite
         allowed.add("{count}")
     elif message.pluralizable:
         yield f"{key} has no plural forms"
-    if not all(translation.forms):
-        yield f"{key} needs {len(translation.forms)} plural forms in this language"
+    needed = {translation.select(count) for count in _CHECKED_COUNTS}  # some languages have a form only for millions
+    if not all(translation.forms[index] for index in needed):
+        yield f"{key} needs {len(needed)} plural forms in this language"
     try:
         for placeholder in sorted(translation.placeholders() - allowed):
             yield f"unknown placeholder {placeholder} in {key}; available: {', '.join(sorted(allowed)) or 'none'}"

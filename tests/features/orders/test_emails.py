@@ -57,6 +57,32 @@ def test_each_shipping_email_lists_its_own_parcel_at_the_price_that_was_captured
     assert shop.amounts("captures") == [666 + 390, 334]
 
 
+def test_the_email_of_a_first_parcel_lists_what_follows(shop, inbox):
+    shop.order(CUPS, LID, email=EMAIL)
+    shop.ship()
+    shop.fill(lid=1)
+    shop.ship()
+    first, last = (email for email in inbox if "on its way" in email["Subject"])
+    assert "This item follows separately. We will email you about it.\n\n- 1 x Lid\n" in text_of(first)
+    assert "follows separately" in html_of(first)
+    assert "separately" not in text_of(last) + html_of(last)
+
+
+def test_the_email_about_cancelled_lines_lists_what_still_comes(shop, inbox):
+    shop.order(CUPS, LID, email=EMAIL)
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    [text] = texts(inbox, "has been cancelled")
+    assert "You will still receive these items:\n\n- 3 x Blue cup\n" in text
+
+
+def test_a_pickup_email_names_the_store(shop, inbox):
+    shop.order(CUPS, email=EMAIL, service="pick-up", language="de")
+    shop.ship(outcome="")
+    [email] = (email for email in inbox if email["Subject"] == "Ihre Bestellung o1 ist abholbereit")
+    assert "Abholadresse:\nShop\nWeg 1\n10115 Berlin\nDeutschland\n" in text_of(email)
+    assert "Weg 1" in html_of(email)
+
+
 def test_a_swap_shows_the_same_price_twice_and_cancelled_units_do_not_ship(shop, inbox):
     shop.order(CUPS, email=EMAIL)
     shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", name="Teapot", quantity=1)], notify=True))

@@ -37,6 +37,8 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             "ORDERWRIGHT_MAIL_FROM": "Tea & Co. <orders@shop.example>",
             "ORDERWRIGHT_CUSTOMER_URL": f"http://127.0.0.1:{port}",
             "ORDERWRIGHT_CUSTOMER_LINK_KEYS": "k" * 32,
+            "ORDERWRIGHT_CUSTOMER_FOOTER": "Tea & Co. GmbH",
+            "ORDERWRIGHT_CUSTOMER_LEGAL_LINKS": '{"imprint": "https://shop.example/imprint"}',
             "ORDERWRIGHT_PRODUCTS": '{"TEA": {"name": "Green tea"}}',
         }
         (tmp_path / "customer").mkdir()  # the shop's own web process writes a log of the same name
@@ -54,7 +56,9 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             web.await_output("customer's page")
             customer = DashboardDriver(browser, link)
             customer.start()
-            check_page("Tea & Co.", "Order A-1", "Green tea", "Total", "return period", "Tracking number")
+            check_page(
+                "Tea & Co.", "Order A-1", "Green tea", "Total", "return period", "Tracking number", "Legal notice"
+            )
 
             customer.fill("10115", "Postal code")
             customer.click_button("Continue")

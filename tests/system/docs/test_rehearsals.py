@@ -34,6 +34,9 @@ def test_init_accepts_the_fakes_and_doctor_reaches_them(tmp_path, database, stri
         ("alert_mail", ""),
         ("customer_url", ""),
         ("time_zone", ""),
+        *{"name": "Shop", "street": "1 Test St", "city": "Boston", "region": "MA", "postal_code": "02110"}.items(),
+        ("country", "US"),
+        ("phone", ""),
     ]
     program = Program(tmp_path, {})
     with program.running(*simulator, "--port-file", "port"):

@@ -360,6 +360,7 @@ def test_the_manual_s_settings_and_custom_files_change_the_page(site, tmp_path):
     documented = {name: value for name, value in tomllib.loads(block).items() if not name.endswith("_file")}
     (directory := tmp_path / "page").mkdir()
     (directory / "fr.toml").write_text('order = "Commande {order}"\n', encoding="utf-8-sig")
+    (directory / "packing_slip.html").write_text("")
     (directory / "message.html").write_text("{{ shop }}: {{ t(message) }}")
     (tmp_path / "logo.SVG").write_text("<svg/>")
     site.submit("A-1", language="fr-CA")

@@ -16,12 +16,13 @@ from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRende
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
+from tests.kit.docs.page import Page
 from tests.kit.emails import render
-from tests.kit.paths import ROOT
 
 Write = Callable[[str, str], None]
 
-MANUAL = ROOT / "docs/how-to/email.md"
+MANUAL = Page("docs/how-to/email.md")
+PRICES = {"en": "€19.90", "de": "19,90\xa0€", "fr": "19,90\xa0€"}
 REFUND = {"amount": "123450", "currency": "EUR"}
 
 
@@ -54,12 +55,12 @@ def test_every_builtin_email_has_the_name_the_items_and_one_button_and_keeps_mar
     renderer = EmailRenderer(template_files(None), shop="", brand=Brand(name="Tea <&> Co.", color="#ffe066"))
     item = PricedItem(line=1, sku="TEA-1", name='<b>"茶"</b>\n\u202eชา', quantity=2, price=1990)
     details = EmailDetails(items=(item,), currency="EUR")
-    for (name, samples), (language, price) in product(EMAIL_SAMPLES.items(), (("en", "€19.90"), ("de", "19,90\xa0€"))):
+    for (name, samples), (language, price) in product(EMAIL_SAMPLES.items(), PRICES.items()):
         for sample in samples:
             facts = {**sample, "language": language, "status_url": "https://orders.shop.example/1"}
             email = renderer.render(name, facts, order="<i>1", to="<u>Ada", details=details)
             html = email.html or ""
-            assert f'- 2 \N{MULTIPLICATION SIGN} <b>"茶"</b> ชา: {price}\n' in email.text
+            assert f'- 2 \N{MULTIPLICATION SIGN} <b>"茶"</b> ชา: {price}\n' in email.text.replace("\xa0:", ":")
             assert email.text.endswith("https://orders.shop.example/1\n\nTea <&> Co.\n")
             assert all(text in html for text in ("&lt;b&gt;&#34;茶&#34;&lt;/b&gt; ชา", price, "Tea &lt;&amp;&gt; Co."))
             assert not re.search("<[biu]>|<img|TEA-1|&amp;(lt|amp);", html)
@@ -212,6 +213,9 @@ def test_template_with_bom_and_crlf_is_accepted(tmp_path: Path) -> None:
             "en/refunded.html:1: HTML cannot include the plain text template en/refunded.txt",
         ),
         ("_layout.html", "\n{{ owner }}", "_layout.html:2: 'owner' is undefined"),
+        ("branded/refunded.jinja", "\n{% set subject = t('nothing') %}", "branded/refunded.jinja:2: 'nothing'"),
+        ("branded/email.html", "\n{% if %}", "branded/email.html:2: Expected an expression"),
+        ("branded/refund.jinja", "", "branded/refund.jinja: unknown template"),
         ("en/refund.txt", "Subject: x", "en/refund.txt: unknown template"),
         ("fr/refunded.html", "x", "fr/refunded.html: this HTML template is unused"),
         ("pictures/refunded.txt", "x", "pictures: the directory name must be a language tag"),
@@ -225,11 +229,27 @@ def test_template_problem_is_reported_with_file_and_line(
 
 
 def test_example_template_in_the_docs_renders(write_template: Write, tmp_path: Path) -> None:
-    text, html = re.findall(r"```(?:text|html)\n((?:Subject:|{%).*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
+    [text], [_, html] = MANUAL.blocks("text"), MANUAL.blocks("html")
     write_template("en/refunded.txt", text)
     write_template("en/refunded.html", html)
     assert not problems(tmp_path)
     assert render("refunded", REFUND, directory=tmp_path).subject == "€1,234.50 for you"
+
+
+def test_the_manual_s_override_keeps_the_design_in_every_language(write_template: Write, tmp_path: Path) -> None:
+    write_template("branded/email.html", MANUAL.blocks("html")[0])
+    assert not problems(tmp_path)
+    for language in ("en", "de", "fr"):
+        plain = render("refunded", REFUND, language=language).html or ""
+        custom = render("refunded", REFUND, directory=tmp_path, language=language).html or ""
+        assert (
+            custom.replace('<p><a href="https://shop.example/care">How to brew your tea</a></p>', "") == plain != custom
+        )
+
+
+def test_a_french_shop_with_a_plain_layout_writes_in_french(write_template: Write, tmp_path: Path) -> None:
+    write_template("_layout.html", "{% block letter %}{% endblock %}")
+    assert render("refunded", REFUND, directory=tmp_path, language="fr").language == "fr"
 
 
 def test_missing_template_directory_is_reported(tmp_path: Path) -> None:
