@@ -30,7 +30,7 @@ class Translation:
     select: Callable[[int], int] = lambda _count: 0
 
     def form(self, count: int) -> str:
-        """Return the form for a count. If the catalog omits the one for millions, return the last that it has."""
+        """Return the form for a count. If the catalog omits a form that only large counts need, return the last that it has."""
         return self.forms[self.select(count)] or next(filter(None, reversed(self.forms)), "")
 
     def placeholders(self) -> set[str]:
@@ -62,9 +62,10 @@ def read_translations(source: str, *, file: str, locale: Locale, english: Texts)
     catalog = _parse(lines, file, locale)
     if isinstance(catalog, FileProblem):
         return {}, [catalog]
-    select = _plural_rule(catalog)
+    header_line = _line_of(lines, "Plural-Forms:")
+    select = _plural_rule(catalog, has_header=bool(header_line))
     if select is None:
-        return {}, [FileProblem(file=file, line=_line_of(lines, "Plural-Forms"), message="Plural-Forms is invalid")]
+        return {}, [FileProblem(file=file, line=header_line, message="Plural-Forms is invalid")]
     texts = {}
     problems = []
     for message in catalog:
@@ -96,14 +97,20 @@ def _parse(lines: list[str], file: str, locale: Locale) -> Catalog | FileProblem
         return FileProblem(file=file, line=last_read, message="syntax error in or before this line")
 
 
-def _plural_rule(catalog: Catalog) -> Callable[[int], int] | None:
+def _plural_rule(catalog: Catalog, *, has_header: bool) -> Callable[[int], int] | None:
     """Compile the header's rule, or else the language's. Return None if it selects a form that does not exist."""
     try:
         select = gettext.c2py(catalog.plural_expr)
-        is_valid = all(0 <= select(count) < catalog.num_plurals for count in _CHECKED_COUNTS)
+        used = sorted({select(count) for count in _CHECKED_COUNTS})
     except (ValueError, ArithmeticError, SyntaxError):
         return None
-    return select if is_valid else None
+    if not set(used) <= set(range(catalog.num_plurals)):
+        return None
+    if has_header:
+        return select
+    # Babel gives Italian and Spanish a form for millions, between the two that a translator would write.
+    positions = {index: position for position, index in enumerate(used)}
+    return lambda count: positions.get(select(count), len(used) - 1)
 
 
 def _translation(text: str | tuple[str, ...] | list[str], select: Callable[[int], int]) -> Translation:
@@ -120,7 +127,7 @@ def _mistakes(message: Message, translation: Translation, english: Texts) -> Ite
         allowed.add("{count}")
     elif message.pluralizable:
         yield f"{key} has no plural forms"
-    needed = {translation.select(count) for count in _CHECKED_COUNTS}  # some languages have a form only for millions
+    needed = {translation.select(count) for count in _CHECKED_COUNTS}
     if not all(translation.forms[index] for index in needed):
         yield f"{key} needs {len(needed)} plural forms in this language"
     try:

@@ -63,7 +63,7 @@ def test_the_email_of_a_first_parcel_lists_what_follows(shop, inbox):
     shop.fill(lid=1)
     shop.ship()
     first, last = (email for email in inbox if "on its way" in email["Subject"])
-    assert "This item follows separately. We will email you about it.\n\n- 1 x Lid\n" in text_of(first)
+    assert "follows separately. We will email you again about this item:\n\n- 1 x Lid\n" in text_of(first)
     assert "follows separately" in html_of(first)
     assert "separately" not in text_of(last) + html_of(last)
 

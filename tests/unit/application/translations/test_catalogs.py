@@ -51,6 +51,12 @@ def test_a_language_with_three_plural_forms_needs_no_header(tmp_path):
     assert [t("email_more", count=count) for count in (1, 22, 5)] == ["1 inny", "22 inne", "5 innych"]
 
 
+@pytest.mark.parametrize("language", ["es", "fr", "it", "pt-BR"])
+def test_two_forms_suffice_in_a_language_that_has_another_for_millions(tmp_path, language):
+    t = load_catalogs(settings_with(tmp_path, f"{language}.po", MORE)).translator(language)
+    assert [t("email_more", count=count).split()[1] for count in (1, 2, 1_000_000)] == ["inny", "inne", "inne"]
+
+
 def test_a_missing_or_fuzzy_text_comes_from_the_shop_s_language(tmp_path):
     text = ORDER + '\n#, fuzzy\nmsgctxt "total"\nmsgid "Total"\nmsgstr "Totale"\n'
     t = load_catalogs(settings_with(tmp_path, "it.po", text, mail_language="de")).translator("it-CH")
