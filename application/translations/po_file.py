@@ -118,7 +118,7 @@ def _translation(text: str | tuple[str, ...] | list[str], select: Callable[[int]
 
 
 def _mistakes(message: Message, translation: Translation, english: Texts) -> Iterator[str]:
-    key = message.context
+    key = message.context or ""
     if key not in english:
         yield f"unknown text {key!r}" if key else "the entry has no msgctxt; copy it from messages.pot"
         return

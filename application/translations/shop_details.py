@@ -40,9 +40,9 @@ class ShopDetails:
 def address_lines(address: Address, locale: Locale) -> list[str]:
     """Return the lines of a postal address, with the country's name in the reader's language."""
     if address.country in _POSTAL_CODE_LAST:
-        town = (address.city, address.region, address.postal_code)
+        town = [address.city, address.region, address.postal_code]
     else:
-        town = (address.postal_code, address.city, address.region)
+        town = [address.postal_code, address.city, address.region]
     country = locale.territories.get(address.country, address.country)
     lines = (address.company, address.name, address.street, address.street2, " ".join(filter(None, town)), country)
     return [line for line in lines if line]
