@@ -28,7 +28,13 @@ from orderwright.infrastructure.shops.woocommerce.checks import check_shop
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
 from orderwright.infrastructure.shops.woocommerce.refunds import LAST_REQUEST, PaymentMethods, request_body
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data, note_text
-from orderwright.infrastructure.shops.woocommerce.snapshots import FIELDS, META_KEYS, REPORTED, SUMMARY_FIELDS, snapshot
+from orderwright.infrastructure.shops.woocommerce.snapshots import (
+    FIELDS,
+    META_FILTER,
+    REPORTED,
+    SUMMARY_FIELDS,
+    snapshot,
+)
 
 
 class WooCommerceApi:
@@ -94,7 +100,7 @@ class WooCommerceApi:
         path = f"/orders/{order.id}"
         body = request_body(source, order.currency, request)
         number = {"key": LAST_REQUEST, "value": str(request.number)}
-        current = JsonObject(self._client.post(path, {"meta_data": [number]}, include_meta=META_KEYS, _fields=FIELDS))
+        current = JsonObject(self._client.post(path, {"meta_data": [number]}, **META_FILTER, _fields=FIELDS))
         if meta_data(current).text(LAST_REQUEST) != number["value"]:
             raise Poison(f"the shop did not store the order's meta key {LAST_REQUEST}, so the refund was not sent")
         if _essentials(current) != _essentials(source):
@@ -159,7 +165,7 @@ class WooCommerceApi:
     def _list(self, ids: Sequence[str], status: str) -> list[Resource]:
         """List orders, in smaller parts if the reply is too large. `_get` handles an order that is too large alone."""
         try:
-            query = {"include": ",".join(ids), "status": status, "include_meta": META_KEYS, "_fields": FIELDS}
+            query = {"include": ",".join(ids), "status": status, **META_FILTER, "_fields": FIELDS}
             return self._client.page("/orders", 0, **query).items if ids else []
         except OutcomeUnknown as error:
             if not is_body_too_large(error):
@@ -169,7 +175,7 @@ class WooCommerceApi:
 
     def _get(self, order: str, fields: str = FIELDS) -> Resource | None:
         try:
-            return self._client.get(f"/orders/{order}", include_meta=META_KEYS, _fields=fields)
+            return self._client.get(f"/orders/{order}", **META_FILTER, _fields=fields)
         except Refused as error:
             if error.code != "woocommerce_rest_shop_order_invalid_id":
                 raise

@@ -23,7 +23,9 @@ from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
 
 REPORTED = "_orderwright_notes"
 """The meta key of orders whose notes may report parcels. It saves a request for the notes of every other order."""
-META_KEYS = f"{REPORTED},{LAST_REQUEST},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_items"
+_META_KEYS = (REPORTED, LAST_REQUEST, "_wcpay_mode", "_fulfillment_status", "_wc_shipment_tracking_items")
+META_FILTER = {f"include_meta[{index}]": key for index, key in enumerate(_META_KEYS)}
+"""Query parameters in PHP's array syntax. The route of a single order would read a list with commas as one key."""
 SUMMARY_FIELDS = (
     "id,number,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
 )

@@ -400,7 +400,8 @@ class FakeWooCommerce(FakeShop):
         if not (self.url.startswith("https:") and (in_query or request.headers.get("authorization") == basic)):
             if "oauth_signature" not in query:
                 raise ApiError(401, "woocommerce_rest_cannot_view")
-            pairs = [f"{name}={quote(query[name], safe='')}" for name in sorted(query) if name != "oauth_signature"]
+            names = sorted(query.keys() - {"oauth_signature"})
+            pairs = [f"{quote(name)}={quote(query[name], safe='')}" for name in names]
             text = f"{request.method}&{quote(self.url + path, safe='')}&{quote('&'.join(pairs), safe='')}"
             signature = b64encode(hmac.digest(f"{self.secret}&".encode(), text.encode(), "sha256")).decode()
             if (query["oauth_consumer_key"], query["oauth_signature"]) != (self.key, signature):
@@ -690,8 +691,10 @@ def _select(item, query):
         results = enumerate(item["update"])
         return {"update": [{key: each[key] for key in each if f"update.{n}.{key}" in fields} for n, each in results]}
     item = {name: item[name] for name in fields if name in item and name != "_stock_reduced"}
-    if "include_meta" in query and "meta_data" in item:
-        item["meta_data"] = [entry for entry in item["meta_data"] if entry["key"] in query["include_meta"].split(",")]
+    # Only the list of orders would split a value at its commas, so the fake never does.
+    meta_keys = [value for name, value in query.items() if name.partition("[")[0] == "include_meta"]
+    if meta_keys and "meta_data" in item:
+        item["meta_data"] = [entry for entry in item["meta_data"] if entry["key"] in meta_keys]
     return item
 
 
