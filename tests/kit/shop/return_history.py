@@ -79,6 +79,8 @@ class ReturnHistory(Facts):
         if description is None:
             self.scripts.remove(script)
         self.shop.advance(1)
+        if self.approvals and self.rng.random() < 0.5:  # an approval wakes the connector
+            self.trace.extend([description, ("sync", self.sync())])
         return description
 
     def script(self):
@@ -233,6 +235,9 @@ class ReturnHistory(Facts):
         rng = self.rng
         rate = rng.choice([0, 0, 0.1, 0.2])
         crashes = []
+        requests = sum(len(self.requests(order)) for order in self.orders)
+        if rng.random() < 0.5:
+            self.back_up()
 
         def disturb(request):
             is_refund = request.method == "POST" and "/refunds" in request.target
@@ -261,6 +266,8 @@ class ReturnHistory(Facts):
         with suppress(Transient, Crash):
             entries += self.shop.passing(stock=False)
         self.fake.fault, calls.call = lambda _request: "", call
+        if requests < sum(len(self.requests(order)) for order in self.orders) and rng.random() < 0.5:
+            self.trace.append(("restore after a refund", self.restore()))
         return rate, crashes, [tuple(entry) for entry in entries]
 
     def back_up(self):

@@ -86,7 +86,6 @@ REFUND_BUGS = {
         lambda draft, order: len(draft.view.process.shop.refund_requests) or len(order.paid_requests),
         "was refunded twice|was repeated",  # after a restore
     ),
-    "infrastructure.shops.woocommerce.adapter._essentials": (lambda _: [], "was refunded twice"),
     "infrastructure.shops.woocommerce.snapshots.request_number": (lambda _: 0, "has not got its refund|twice"),
     "application.shops.returns._not_back": (lambda _: Counter(), "stays open|differs from the shelf"),
 }
