@@ -10,6 +10,7 @@ from orderwright.domain.returns import ReturnEvent
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "ShopChangeDetected", "ParcelReported", "ShopConflictDetected"),
     "ShopConflictResolved",
+    "ShopRefundRequested",
     *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
