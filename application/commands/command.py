@@ -48,6 +48,11 @@ class CommandContext(Context, frozen=True, kw_only=True):
         """Return the order's stored events of one type, oldest first."""
         return [row.event for row in self.history if isinstance(row.event, kind)]
 
+    def names_for(self, view: OrderView, skus: set[str]) -> dict[str, str]:
+        """Return the names for lines that join the order: from the shop's product data, or else from its own lines."""
+        own = {line.sku: line.name for line in view.placed.lines_by_number().values() if line.sku in skus and line.name}
+        return own | dict(self.product_names(skus))
+
     def known_warehouse(self, warehouse: str) -> str:
         """Return the ID of a configured warehouse. Refuse any other, because no order could use its stock."""
         known = [item.id for item in self.warehouses]

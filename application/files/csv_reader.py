@@ -31,7 +31,8 @@ class Column:
 
     For text, a header with the column's own name takes precedence over synonyms. Two matches for a `numeric` column
     are always an error. An `exact` column also compares the text in brackets, as in `City (Shipping)`. If no other
-    header matches, the first of the `fallbacks` that the file has is used.
+    header matches, the first of the `fallbacks` that the file has is used. With `takes_first`, several matches are no
+    error.
     """
 
     name: str
@@ -40,6 +41,7 @@ class Column:
     numeric: bool = False
     exact: bool = False
     fallbacks: Sequence[str] = ()
+    takes_first: bool = False
 
     def is_among(self, normalized_headers: Container[str]) -> bool:
         return any(normalize_header(name) in normalized_headers for name in (self.name, *self.synonyms))
@@ -185,7 +187,7 @@ class Table:
             if column.exact:
                 indexes = _exact_matches(column.name, names, indexes)
             if indexes:
-                matches[column.name] = indexes
+                matches[column.name] = indexes[:1] if column.takes_first else indexes
         return matches
 
     def _check_titles(self, header: "Header", titles: Sequence[str]) -> None:

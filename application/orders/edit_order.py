@@ -99,7 +99,7 @@ class EditOrder(OrderCommand):
         self._require_editable(view)
         edit = self._request(view, context, _stocked(self.new_skus(view), context))
         nameless = {line.sku for line in (*edit.lines, *edit.ordered_lines()) if not line.name}
-        edit = editing.with_names(edit, context.product_names(nameless))
+        edit = editing.with_names(edit, context.names_for(view, nameless))
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
             shipped = as_ordered(view.placed.bundles, subtract_units(edit.units, unshipped))

@@ -65,7 +65,6 @@ class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     sku: str
-    name: str = ""
     is_counted: bool = False
     is_new: bool = False
     expected: int | None = None

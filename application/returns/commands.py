@@ -237,6 +237,7 @@ class SettleReturn(SettlingCommand):
         shipping: Also refund the shipping cost.
         order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        names: The names of those products, by line number. They default to the names in the shop's product data.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
         earlier_refunds: `DEDUCT` if earlier refunds were for these goods, otherwise `IGNORE`. Required if an
@@ -278,6 +279,7 @@ class ReceiveReturn(SettlingCommand):
         shipping: Also refund the shipping cost.
         order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        names: The names of those products, by line number. They default to the names in the shop's product data.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
         earlier_refunds: `DEDUCT` if earlier refunds were for these goods, otherwise `IGNORE`. Required if an

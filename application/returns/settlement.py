@@ -11,6 +11,7 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import one_of, positive
 from orderwright.application.orders.commands import index_recipient, with_address
 from orderwright.application.submission import parse_note, parse_ship_to
+from orderwright.application.submission.order_update_validation import parse_text
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import summary_text
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -27,7 +28,7 @@ from orderwright.domain.values import NO_ADDRESS, Address, by_line
 
 _OPTIONS = {
     Resolution.REFUND: ("fee", "shipping", "order_fees"),
-    Resolution.REPLACE: ("skus", "address", "replacement_id"),
+    Resolution.REPLACE: ("skus", "names", "address", "replacement_id"),
 }
 
 
@@ -47,6 +48,7 @@ class SettlingCommand(OrderCommand):
     replacement_id: str = ""
     earlier_refunds: EarlierRefunds | None = None
     note: str = ""
+    names: Mapping[int, str] | None = None
 
     def validate(self) -> dict[str, object]:
         if self.resolution is None and self._requires_resolution:
@@ -58,11 +60,14 @@ class SettlingCommand(OrderCommand):
                     raise CommandRefused(
                         f"this option applies only when the return's resolution is '{required}'", field=name
                     )
+        if (self.names or {}).keys() - (self.skus or {}).keys():
+            raise CommandRefused("a name needs the SKU to send instead of its line", field="names")
         choice = self.earlier_refunds
         return {
             "resolution": resolution,
             "fee": positive(self.fee, "fee") if self.fee else 0,
             "skus": {positive(n, "skus"): validate_id(sku, "skus") for n, sku in (self.skus or {}).items()} or None,
+            "names": {number: parse_text(name, "names") for number, name in (self.names or {}).items()} or None,
             "address": self.address and parse_ship_to(msgspec.json.encode(self.address)),
             "replacement_id": self.replacement_id and validate_id(self.replacement_id, "replacement_id"),
             "earlier_refunds": None if choice is None else one_of(EarlierRefunds, choice, "earlier_refunds"),
@@ -173,14 +178,16 @@ class SettlingCommand(OrderCommand):
         return self._describes_replacement(context.linked[settled.replacement_id], view, context)
 
     def _describes_replacement(self, replacement: OrderView, original: OrderView, context: CommandContext) -> bool:
-        """Return whether the replacement was created with this request's SKUs and address."""
+        """Return whether the replacement was created with this request's SKUs, names and address."""
         placed = replacement.placed
         sent = {number: line.sku for number, line in placed.lines_by_number().items()}
         ordered = original.placed.lines_by_number()
         expected = {number: line.sku for number, line in ordered.items() if number in sent} | self._encoded_skus()
         first_person = (*replacement.order.former_people, placed.person)[0]
         person = context.key_store.decrypt_person(first_person) if self.address and context.key_store else None
-        return expected.items() <= sent.items() and (not person or person.ship_to == self.address)
+        names = {number: line.name for number, line in placed.lines_by_number().items()}
+        has_same_lines = expected.items() <= sent.items() and (self.names or {}).items() <= names.items()
+        return has_same_lines and (not person or person.ship_to == self.address)
 
     def _replacement_id(self, view: OrderView, number: int) -> str:
         return encode_id(validate_id(self.replacement_id or f"{decode_id(view.order_id)}-R{number}", "replacement_id"))
@@ -205,7 +212,8 @@ class SettlingCommand(OrderCommand):
             country=self.address.country if self.address else placed.country,
             skus=self._encoded_skus(),
             recipes=context.recipes,
-            names=context.product_names(exchanged | components),
+            names=context.names_for(view, exchanged | components),
+            line_names=self.names or {},
         )
 
 

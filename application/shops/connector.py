@@ -102,6 +102,7 @@ class ShopConnector:
         if stock and poll and not follower:  # the rows would be out of date if the setting were turned on again
             self.store.forget_stock(self.name)
         if products is not None:
+            self.stock.save_names(products)
             yield from self.stock.publish(products, errors, lease)
 
     def preview(self, since: datetime | None) -> Iterator[Entry]:

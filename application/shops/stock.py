@@ -1,6 +1,8 @@
 """Read a shop's catalog, and publish the stock on sale to it."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -8,6 +10,7 @@ from msgspec.structs import replace
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.leases.manager import Lease
+from orderwright.application.ports.product_catalog import ProductCatalog
 from orderwright.application.ports.shop_store import ShopOrderRow, ShopStockRow, ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import WRITE_TIME, Product, StockResult
@@ -16,8 +19,9 @@ from orderwright.application.shops.pass_report import Entry
 from orderwright.application.shops.saleable_stock import SaleableStock
 from orderwright.application.shops.stock_figures import after_write, agrees
 from orderwright.application.shops.stock_follower import StockFollower
-from orderwright.domain.errors import Poison, Transient
-from orderwright.domain.id_encoding import encode_id
+from orderwright.application.stock.products import save_names
+from orderwright.domain.errors import CommandRefused, Poison, Transient
+from orderwright.domain.id_encoding import encode_id, validate_id
 
 BATCH = 100
 Products = Sequence[Product] | Transient | Poison
@@ -33,6 +37,7 @@ class StockPublisher:
     calls: ShopCalls
     saleable: SaleableStock
     store: ShopStore
+    catalog: ProductCatalog
     follower: StockFollower | None
 
     def read(self) -> Products:
@@ -40,6 +45,18 @@ class StockPublisher:
             return list(self.calls.stream(self.calls.api.products(), size=BATCH))
         except (Transient, Poison) as error:
             return error
+
+    def save_names(self, products: Products) -> None:
+        """Store the products' names, except for a SKU that is invalid or that several products share."""
+        if isinstance(products, Exception):
+            return
+        products_per_sku = Counter(product.sku for product in products)
+        names = {}
+        for product in products:
+            if products_per_sku[product.sku] == 1:
+                with suppress(CommandRefused):
+                    names[validate_id(product.sku)] = product.name
+        save_names(self.catalog, names, shop=self.name)
 
     def preview(self, products: Products, rows: Sequence[tuple[str, ShopOrderRow]]) -> Iterator[Entry]:
         if isinstance(products, Exception):

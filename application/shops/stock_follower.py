@@ -32,7 +32,6 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.stock.counts import Comparison
 
 MAX_FIGURE = 10**9
-_MAX_NAME_LENGTH = 200
 
 
 @dataclass(slots=True)
@@ -148,7 +147,7 @@ class StockFollower:
         confirmed = set()
         for sku, product in current.products.items():
             figure = product.quantity
-            row = replace(current.rows.get(sku) or ShopStockRow(sku=sku), name=_name(product))
+            row = current.rows.get(sku) or ShopStockRow(sku=sku)
             if figure is None:
                 if _is_settled(current.rows.get(sku), product):
                     current.put(row)
@@ -222,7 +221,7 @@ class StockFollower:
     def _first_row(self, current: Round, sku: str, listed_at: datetime) -> ShopStockRow:
         """Return a row that starts from the product's present state."""
         product = current.products[sku]
-        row = ShopStockRow(sku=sku, name=_name(product))
+        row = ShopStockRow(sku=sku)
         if product.quantity is None:
             return row
         return figures.accepted(replace(row, is_counted=True, since=listed_at), product.quantity, current.history)
@@ -368,10 +367,6 @@ class StockFollower:
         if self.lease and current.changed:
             self.store.save_stock(self.name, current.changed.values(), {}, self.lease.guard)
             current.changed = {}
-
-
-def _name(product: Product) -> str:
-    return "".join(filter(str.isprintable, product.name[:_MAX_NAME_LENGTH]))
 
 
 def _is_settled(row: ShopStockRow | None, product: Product) -> bool:

@@ -1,7 +1,10 @@
 """Look up the names of products, and find SKUs. Callers pass and receive SKUs as the shop spells them.
 
-This is no catalog. A SKU is known if an order has named it or sold it as a download, a warehouse has received or
-expected it, it is a bundle, or the settings list it.
+A SKU is known if an order has named it or sold it as a download, a warehouse has received or expected it, it is a
+bundle, or the settings or a connected shop list it.
+
+A name in an order can hold the customer's own text. Only `catalog_names` and `named` may therefore supply a name that is
+stored in an order or shown to a customer. The other methods fall back to names from orders, and are for staff.
 """
 
 import re
@@ -15,7 +18,10 @@ from unicodedata import normalize
 from msgspec.structs import replace
 
 from orderwright.application.bundles.stock import bundle_levels
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.ports.bundles import BundleStore
+from orderwright.application.ports.product_catalog import ProductCatalog
+from orderwright.application.ports.store import EventReader
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.stock.queries import StockQuery
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, decode_id, encode_id
@@ -23,8 +29,9 @@ from orderwright.domain.order.editing import with_names
 from orderwright.domain.process import OrderView
 
 MAX_NEAREST_MATCHES = 50
+_MAX_NAME_LENGTH = 200
 _MAX_SEARCH_LENGTH = 200
-_ROWS_PER_SKU = 10  # a SKU has a row in each warehouse
+_ROWS_PER_SKU = 10  # a SKU has a row in each warehouse, and a name in each language
 _SKU_CHARACTERS = string.ascii_lowercase + string.digits + "-_."
 
 
@@ -38,38 +45,53 @@ class Product(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProductQuery:
-    """`configured` has the SKUs that the settings list, each with the name that overrides that of orders, or ""."""
+    """`configured` has the SKUs that the settings list, each with the name that overrides all others, or ""."""
 
+    store: EventReader
     stock: StockQuery
     bundles: BundleStore
+    catalog: ProductCatalog
     configured: Mapping[str, str]
+    language: str
 
     @classmethod
-    def of(cls, settings: Settings, stock: StockQuery, bundles: BundleStore) -> "ProductQuery":
+    def of(
+        cls, settings: Settings, store: EventReader, stock: StockQuery, bundles: BundleStore, catalog: ProductCatalog
+    ) -> "ProductQuery":
         configured = {normalize("NFC", sku): "" for warehouse in settings.warehouses for sku in warehouse.skus or ()}
         configured |= {normalize("NFC", sku): item.name for sku, item in settings.products.items() if sku != "*"}
-        return cls(stock=stock, bundles=bundles, configured=configured)
+        language = settings.mail_language
+        return cls(store=store, stock=stock, bundles=bundles, catalog=catalog, configured=configured, language=language)
 
-    def known(self, skus: Iterable[str]) -> dict[str, Product]:
+    def known(self, skus: Iterable[str], language: str = "") -> dict[str, Product]:
+        """Among the names from orders, prefer the one in `language`, which defaults to the shop's."""
         wanted = set(skus)
         products = {sku: Product(sku, self.configured[sku], None) for sku in wanted if sku in self.configured}
-        rows = self.stock.models.on_primary().products([encode_id(sku) for sku in wanted]) if wanted else []
+        encoded_skus = [encode_id(sku) for sku in wanted]
+        rows = self.stock.models.on_primary().products(encoded_skus, language or self.language) if wanted else []
         for encoded, name, available in rows:
             sku = decode_id(encoded)
             products[sku] = Product(sku, self.configured.get(sku) or name, available)
         return products
 
-    def names(self, skus: Iterable[str]) -> dict[str, str]:
-        return {sku: product.name for sku, product in self.known(skus).items() if product.name}
+    def names(self, skus: Iterable[str], language: str = "") -> dict[str, str]:
+        return {sku: product.name for sku, product in self.known(skus, language).items() if product.name}
 
-    def encoded_names(self, skus: Iterable[str]) -> dict[str, str]:
-        """Like `names`, for encoded SKUs."""
-        return {encode_id(sku): name for sku, name in self.names(map(decode_id, skus)).items()}
+    def catalog_names(self, skus: Iterable[str]) -> dict[str, str]:
+        """Return the names in the shop's own product data. Both the arguments and the keys are encoded SKUs."""
+        wanted = set(skus)
+        configured = {sku: name for sku in wanted if (name := self.configured.get(decode_id(sku)))}
+        return self.catalog.names(wanted - configured.keys()) | configured
+
+    def names_in_orders(self, order_ids: Iterable[str]) -> dict[str, dict[str, str]]:
+        """Return the names that these orders' own lines have, by order ID and SKU."""
+        views = read_views(self.store, [encode_id(order_id) for order_id in set(order_ids) if order_id])
+        return {decode_id(view.order_id): line_names(view) for view in views if view.order.placed}
 
     def named(self, views: Sequence[OrderView]) -> list[OrderView]:
-        """Return copies for display, in which each line without a name has that of its product."""
+        """Return copies for display, in which each line without a name has the one in the shop's product data."""
         lines = [line for view in views for line in view.placed.lines_by_number().values()]
-        names = self.encoded_names({line.sku for line in lines if not line.name})
+        names = self.catalog_names({line.sku for line in lines if not line.name})
         if not names:
             return list(views)
         return [replace(view, order=replace(view.order, placed=with_names(view.placed, names))) for view in views]
@@ -83,7 +105,7 @@ class ProductQuery:
         found = sorted(sku for sku in {*stored, *self.configured} if sku.lower().startswith(text.lower()))
         patterns = {word: _in_any_case(word) for word in text.split()}
         if len(found) < limit:
-            by_name = [decode_id(sku) for sku in models.skus_named(patterns, limit=limit)]
+            by_name = [decode_id(sku) for sku in models.skus_named(patterns, limit=limit * _ROWS_PER_SKU)]
             for sku, name in self.configured.items():
                 if name and all(re.search(pattern, name) for pattern in patterns.values()):
                     by_name.append(sku)
@@ -123,6 +145,17 @@ class ProductQuery:
         models = self.stock.models.on_primary()
         found = models.similar_skus(encode_id(sku), [encode_id(text) for text in spellings], limit=limit)
         return [decode_id(other) for other in found]
+
+
+def save_names(catalog: ProductCatalog, names: Mapping[str, str], *, shop: str = "") -> None:
+    """Store the names from a connected shop, or else from a delivery, each as one line. An empty name changes nothing."""
+    lines = {sku: "".join(filter(str.isprintable, " ".join(name.split()))) for sku, name in names.items()}
+    catalog.save({encode_id(sku): name[:_MAX_NAME_LENGTH] for sku, name in lines.items() if name}, shop=shop)
+
+
+def line_names(view: OrderView) -> dict[str, str]:
+    """Return the names that an order's own lines have, by SKU."""
+    return {decode_id(line.sku): line.name for line in view.placed.lines_by_number().values() if line.name}
 
 
 def _typing_errors(sku: str) -> set[str]:

@@ -31,6 +31,7 @@ DATE = Column(
     "date", ("expected date", "expected on", "delivery date", "arrival date", "due date", "eta"), required=False
 )
 REASON = Column("reason", required=False)
+NAME = Column("product name", required=False, fallbacks=("item name", "name"), takes_first=True)
 
 
 class StockRow(NamedTuple):
@@ -175,6 +176,11 @@ def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:
         key = (row.warehouse, row.sku, *(row.extra[name] for name in extra_keys))
         merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
     return list(merged.values())
+
+
+def product_names(rows: Iterable[StockRow]) -> dict[str, str]:
+    """Return the names in the column `NAME`, by decoded SKU."""
+    return {decode_id(row.sku): name for row in rows if (name := row.extra.get(NAME.name))}
 
 
 def describe_sums(rows: Iterable[StockRow]) -> str:

@@ -4,6 +4,8 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
+from msgspec import Struct
+
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
@@ -46,6 +48,15 @@ class EarlierRefunds(StrEnum):
 
     DEDUCT = "deduct"
     IGNORE = "ignore"
+
+
+class SentItem(Struct, frozen=True, kw_only=True):
+    """Units of one line of a replacement order. `name` may be empty."""
+
+    line: int
+    sku: str
+    name: str
+    quantity: int
 
 
 class ReturnRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -154,8 +165,10 @@ class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
 
     The resolution covers `units`. It excludes the units in `already_refunded`, which an earlier refund paid for.
     `refunded` is the approved refund after deducting `fee` (in minor units). `replacement_id` is the ID of the
-    replacement order.
+    replacement order. If that order has another product, `exchanged_for` lists its contents.
     """
+
+    SCHEMA = 2
 
     number: int
     resolution: Resolution
@@ -167,6 +180,7 @@ class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
+    exchanged_for: tuple[SentItem, ...] = ()
 
     def _summary(self) -> str:
         if self.replacement_id:

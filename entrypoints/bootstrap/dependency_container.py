@@ -118,7 +118,7 @@ class Runtime:
             policy=self.policy(),
             warehouses=[warehouse.id for warehouse in self.settings.warehouses],
             key_store=self.storage.unchecked_key_store() if dry_run else self.storage.key_store(),
-            product_names=lambda skus: self.queries.products.encoded_names(skus),  # noqa: PLW0108 - built on first use
+            product_names=lambda skus: self.queries.products.catalog_names(skus),  # noqa: PLW0108 - built on first use
         )
 
     def bundle_catalog(self) -> "BundleCatalog":

@@ -133,7 +133,8 @@ class Queries:
     def products(self) -> "ProductQuery":
         from orderwright.application.stock.products import ProductQuery
 
-        return ProductQuery.of(self._settings, self.stock, self._storage.store().bundles)
+        store = self._storage.store()
+        return ProductQuery.of(self._settings, store, self.stock, store.bundles, store.product_catalog)
 
     @property
     @once

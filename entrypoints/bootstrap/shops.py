@@ -87,7 +87,13 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         gate=gate,
     )
     stock = StockPublisher(
-        name=name, settings=shop, calls=calls, saleable=saleable, store=store.shops, follower=follower
+        name=name,
+        settings=shop,
+        calls=calls,
+        saleable=saleable,
+        store=store.shops,
+        catalog=store.product_catalog,
+        follower=follower,
     )
     return ShopConnector(
         name=name, calls=calls, queue=queue, stock=stock, store=store.shops, open_feed=store.open_feed, now=store.now

@@ -12,7 +12,15 @@ import typer
 
 from orderwright.application.files.csv_cells import parse_units
 from orderwright.application.files.csv_reader import normalize_header
-from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockRow, StockTable, merge_rows
+from orderwright.application.stock.stock_csv import (
+    NAME,
+    REASON,
+    ColumnNames,
+    StockRow,
+    StockTable,
+    merge_rows,
+    product_names,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import (
@@ -109,7 +117,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     All rows of a file are recorded together, so that each backordered order is allocated its stock in one step. A file
     with more than 10,000 SKUs is recorded in several batches. Thousands of rows pause other writes for a few seconds.
     A changed quantity in a repeated delivery rejects the whole delivery. Rows with quantity 0 are skipped, and the
-    command then exits with code 4.
+    command then exits with code 4. A column `Name` gives the products the names that customers see.
 
     If you scan goods one by one, give each scan its own delivery ID, and set `consolidation_window_s` for this command.
     With 600, a backordered order waits until ten minutes after the last scan that gave it more units. The wait ends
@@ -121,8 +129,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     checked_id(delivery, "--delivery")
     names = column_names(file, sku_column, quantity_column)
     if file is not None:
-        rows = read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or "", names=names), sku, quantity)
-        return _receive_rows(cli, merge_rows(rows), delivery, part)
+        table = StockTable(file, "quantity", [NAME], warehouse=warehouse or "", names=names)
+        return _receive_rows(cli, merge_rows(read_rows(cli, table, sku, quantity)), delivery, part)
     row = single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
@@ -146,6 +154,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
 def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> int:
     from orderwright.application.stock.commands import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
+    from orderwright.application.stock.products import save_names
 
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
@@ -167,6 +176,8 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> i
             duplicate = f"was already recorded{_FURTHER_PART}"
             text = describe(ReceiveStock.operation, result, dry_run=cli.dry_run, duplicate=duplicate)
             cli.echo(f"{'dry run: ' if cli.dry_run else ''}delivery {delivery}: {text}")
+        if not cli.dry_run:
+            save_names(runtime.queries.products.catalog, product_names(row for row in rows if row.units))
     if empty := [row for row in rows if not row.units]:
         cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
     summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")

@@ -33,6 +33,7 @@ from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys, key_columns
+from orderwright.infrastructure.postgres.product_catalog import PostgresProductCatalog
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.restores import PostgresRestores
 from orderwright.infrastructure.postgres.shipping_labels import PostgresCarrierShipments, PostgresLabelFiles
@@ -72,6 +73,7 @@ class PostgresStore(PostgresJobQueue):
         self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
         self.bundles = PostgresBundles(self._connection)
+        self.product_catalog = PostgresProductCatalog(self._connection)
         self.payment_bindings = PostgresPaymentBindings(self._database)
         self.carrier_shipments = PostgresCarrierShipments(self._database)
         self.label_files = PostgresLabelFiles(self._database, label_retention_days)

@@ -334,6 +334,11 @@ def _return_details(
             units = add_units((), item.restocked + item.written_off)
         case ReturnEmail.REPLACEMENT_CREATED if item.settlement:
             units = item.settlement.units
+            sent = tuple(
+                PricedItem(line=new.line, sku=decode_id(new.sku), name=new.name, quantity=new.quantity, price=0)
+                for new in item.settlement.exchanged_for
+            )
+            details = replace(details, to_follow=sent)
     is_free = item.is_unbilled() or email is ReturnEmail.REPLACEMENT_CREATED
     return replace(details, items=priced_items(view.placed, units), currency="" if is_free else details.currency)
 

@@ -19,14 +19,16 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, OrderPlaced, PlaceHold, PlaceOrder, ShippingPolicy
 from orderwright.domain.order.editing import with_names
+from orderwright.domain.order.prices import kept_units
 from orderwright.domain.personal import Sealed
-from orderwright.domain.process.core.context import Changes, Context, on_order
+from orderwright.domain.process.core.context import Changes, Context, after, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.returns.eligibility import origin_warehouse, units_of
 from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.process.stock.backorders import join_queues
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
+from orderwright.domain.returns.events import SentItem
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line
 
@@ -34,7 +36,8 @@ from orderwright.domain.values import Money, OrderLine, Units, by_line
 class Replacement(Struct, frozen=True, kw_only=True):
     """The order to create. `view` is empty unless its ID is taken. `skus` has the SKUs to send instead, by line number.
 
-    `recipes` has the current recipes of those SKUs and of the order's own. `names` has the names of new SKUs.
+    `recipes` has the current recipes of those SKUs and of the order's own. `names` has the names of new SKUs, and
+    `line_names` those that staff entered, by line number.
     """
 
     view: OrderView
@@ -43,6 +46,7 @@ class Replacement(Struct, frozen=True, kw_only=True):
     skus: Mapping[int, str] = field(default_factory=dict)
     recipes: Recipes = field(default_factory=dict)
     names: Mapping[str, str] = field(default_factory=dict)
+    line_names: Mapping[int, str] = field(default_factory=dict)
 
 
 def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
@@ -97,6 +101,19 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
     return (*on_order(new.view, PlaceOrder(placed=with_names(placed, new.names))), (returns_stream(order_id), (link,)))
 
 
+def exchanged_for(view: OrderView, new: Replacement, created: Changes) -> tuple[SentItem, ...]:
+    """Return all that the `created` replacement contains, as the customer sees it, if it has another product."""
+    ordered = view.placed.lines_by_number()
+    if all(ordered[number].sku == sku for number, sku in new.skus.items()):
+        return ()
+    placed = after(new.view, created).placed
+    lines = placed.lines_by_number()
+    return tuple(
+        SentItem(line=units.line, sku=units.sku, name=lines[units.line].name, quantity=units.quantity)
+        for units in as_ordered(placed.bundles, kept_units(placed))
+    )
+
+
 def queue_replacement(view: OrderView, number: int, replacement: OrderView, context: Context) -> Changes:
     """Queue the new replacement for return `number` directly ahead of its original, before any other order allocates."""
     home = origin_warehouse(view, view.returns.by_number[number].to_settle())
@@ -144,7 +161,7 @@ def _lines(
     quantities = by_line(units)
     values = original.customs_values()
     lines = {
-        line.number: _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku), values[line.number])
+        line.number: _free_line(line, quantities[line.number], new, values[line.number])
         for line in original.lines
         if quantities[line.number]
     }
@@ -154,7 +171,7 @@ def _lines(
             continue
         sku = new.skus.get(bundle.line.number, bundle.line.sku)
         value = sum(values[n] for n in bundle.numbers())
-        line = _free_line(bundle.line, bundle.whole_in(quantities), sku, value)
+        line = _free_line(bundle.line, bundle.whole_in(quantities), new, value)
         if sku == bundle.line.sku:
             parts = zip(bundle.components, bundle.numbers(), strict=True)
             recipe = tuple(replace(part, sku=lines[n].sku, name=lines[n].name) for part, n in parts)
@@ -181,12 +198,13 @@ def _has_only_whole(bundle: BundleLine, units: Sequence[Units]) -> bool:
     return bool(bundle.whole_in(by_line(units))) and not loose_components([bundle], units)
 
 
-def _free_line(line: OrderLine, quantity: int, sku: str, value: int) -> OrderLine:
+def _free_line(line: OrderLine, quantity: int, new: Replacement, value: int) -> OrderLine:
     """Discount the line in full, which preserves the value of the goods for customs declarations."""
+    sku = new.skus.get(line.number, line.sku)
     return replace(
         line,
         sku=sku,
-        name=line.name if sku == line.sku else "",
+        name=new.line_names.get(line.number, line.name if sku == line.sku else ""),
         quantity=quantity,
         amount=0,
         tax=0,

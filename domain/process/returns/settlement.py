@@ -21,7 +21,12 @@ from orderwright.domain.process.payments import lost_refunds, refunds
 from orderwright.domain.process.payments.balance import balance, refunded_at_provider, refunded_by_amount
 from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
-from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
+from orderwright.domain.process.returns.replacement import (
+    Replacement,
+    exchanged_for,
+    paid_quantities,
+    place_replacement,
+)
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.text import Text, join
@@ -73,6 +78,7 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
         _require_replaceable(view, paid, settled, terms)
         settled = replace(settled, replacement_id=terms.replacement.view.order_id)
         compensation = place_replacement(view, paid, settled, terms.replacement)
+        settled = replace(settled, exchanged_for=exchanged_for(view, terms.replacement, compensation))
     else:
         credit = _credit(view, paid, settled, terms)
         settled = replace(settled, refunded=credit.amount)

@@ -28,6 +28,8 @@ def for_staff(item: AttentionItem) -> AttentionItem:
     return replace(item, problem=f"Requests to {service} are paused or limited", action=advice)
 
 
-def product_names(context: RequestContext, texts: Iterable[str]) -> dict[str, str]:
-    """Return the current names of the products that the texts mention, by SKU."""
-    return context.runtime.queries.products.names({value.sku for value in values_of(*texts) if value.sku})
+def product_names(context: RequestContext, texts: Iterable[str], order_id: str = "") -> dict[str, str]:
+    """Return the names of the products that the texts mention, by SKU. The order's own names take precedence."""
+    skus = {value.sku for value in values_of(*texts) if value.sku}
+    own = context.runtime.queries.products.names_in_orders([order_id]).get(order_id, {}) if skus and order_id else {}
+    return context.runtime.queries.products.names(skus) | own

@@ -8,6 +8,7 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.text import values_of
 from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
@@ -24,6 +25,7 @@ def index(context: RequestContext) -> Page:
     kind, lag_s = one_of(Kind, name, "kind") if name else None, query.lag_s()
     page = query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after"))
     items = [for_staff(item) for item in page.items]
+    with_goods = [item for item in items if any(value.sku for value in values_of(item.problem, item.action))]
     data = {
         "kind": kind,
         "counts": query.counts(),
@@ -31,6 +33,7 @@ def index(context: RequestContext) -> Page:
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
         "shop_numbers": context.runtime.queries.orders.shop_numbers(item.order_id for item in items if item.order_id),
         "product_names": product_names(context, [item.problem + item.action for item in items]),
+        "line_names": context.runtime.queries.products.names_in_orders(item.order_id for item in with_goods),
         "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
@@ -49,7 +52,7 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
         raise CommandRefused(
             f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
         )
-    names = product_names(context, [item.problem, item.action])
+    names = product_names(context, [item.problem, item.action], order_id)
     return Page(f"forms/{name}.html", {"item": item, "order_id": order_id, "product_names": names})
 
 
@@ -58,7 +61,7 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
     command = DismissItem(order_id, item=context.request.form.get("item", ""), note=required_reason(context.request))
     details = []
     if item := _item(context, order_id):
-        names = product_names(context, [item.problem])
+        names = product_names(context, [item.problem], order_id)
         details.append(readable(context.runtime.settings.zone, item.problem, names))
     return confirm_on_order(context, command, "Dismissed.", "Dismiss the problem", details=details)
 

@@ -10,7 +10,7 @@ from orderwright.application.commands.result import Effect, OrderChanged
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import decode_id, validate_id
+from orderwright.domain.id_encoding import validate_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.edits.rules import revision
@@ -19,7 +19,7 @@ from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_co
 from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import form_lines
-from orderwright.entrypoints.web.dashboard.products import with_names
+from orderwright.entrypoints.web.dashboard.products import require_name, with_names
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 MAX_FORM_LINES = 100
@@ -66,7 +66,8 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         notify="notify" in request.form,
         note=note(request),
     )
-    _require_names(context, order_id)
+    for match in filter(None, map(_SKU_FIELD.fullmatch, request.form)):
+        require_name(context, order_id, match[1] + "sku", match[1] + "name")
     done = Redirect("Edit requested.", "order", {"order_id": order_id})
     new_lines: list[Swap | NewLine] = [*command.swap, *command.add]
     names = {line.sku: line.name for line in new_lines if line.name}
@@ -79,22 +80,6 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         reason = _CHANGED if command.revision != revision(view) else error.reason
         pending = ". Another change of the order is still in progress" if is_busy and reason is _CHANGED else ""
         raise CommandRefused(reason + pending, field="conflict") from None
-
-
-def _require_names(context: RequestContext, order_id: str) -> None:
-    """Ask for the name of a new product that has none, unless the order's lines have no names either.
-
-    As with `require_known_skus`, a program that omits the fields `accepted:NAME` gets no check.
-    """
-    request = context.request
-    lines = context.order_view(order_id).placed.lines_by_number().values()
-    named = {decode_id(line.sku) for line in lines if line.name}
-    for match in filter(None, map(_SKU_FIELD.fullmatch, request.form)):
-        sku = _text(request, match[1] + "sku")
-        is_unnamed = sku and sku not in named and not _text(request, match[1] + "name")
-        if named and is_unnamed and not context.runtime.queries.products.names([sku]):
-            reason = f"{sku} has no name yet; enter the name for emails and the packing slip"
-            raise CommandRefused(reason, field=match[1] + "name")
 
 
 def _filled(request: Request, prefix: str) -> list[int]:

@@ -17,6 +17,7 @@ from orderwright.application.shipping import packing
 from orderwright.application.shipping.barcodes import matching_skus
 from orderwright.application.shipping.batch_types import Selection
 from orderwright.application.shipping.pick_list import order_texts
+from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
@@ -248,7 +249,8 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"has_box": packing.has_recorded_box(view, number), "reprint": reprint_instruction(view, number)}
         question = packing.question_for_packer(view, number)
         if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
-            data |= {"question": question, "product_names": product_names(context, question.texts())}
+            names = product_names(context, question.texts()) | line_names(view)
+            data |= {"question": question, "product_names": names}
     return Page("pack.html", data, status)
 
 

@@ -6,8 +6,9 @@ import orjson
 from werkzeug import Response
 
 from orderwright.application.orders.order_detail import OrderDetail
+from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import validate_id
+from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import RequestContext, Route
 
@@ -39,6 +40,26 @@ def require_known_skus(context: RequestContext) -> None:
             sku = form.get(key.removeprefix(_ACCEPTED), "").strip()
             if sku != accepted and unknown_sku(context, sku):
                 raise CommandRefused("correct the unknown SKU, or mark it as new")
+
+
+def require_name(context: RequestContext, order_id: str, sku_field: str, name_field: str) -> None:
+    """Ask for the name of a product that the shop's product data lacks, unless the order's lines have no names either.
+
+    As with `require_known_skus`, a program that omits the field `accepted:NAME` gets no check.
+    """
+    form = context.request.form
+    sku = form.get(sku_field, "").strip()
+    if not sku or form.get(name_field, "").strip() or _ACCEPTED + sku_field not in form:
+        return
+    products = context.runtime.queries.products
+    view = context.order_view(order_id)
+    own = line_names(view)
+    if not own or sku in own or products.catalog_names([encode_id(sku)]):
+        return
+    reason = f"{sku} has no name yet; enter the name for emails and the packing slip"
+    if other := products.names([sku], view.placed.language).get(sku):
+        reason += f'. Another order calls it "{other}"; leave out any text of that customer'
+    raise CommandRefused(reason, field=name_field)
 
 
 def unknown_sku(context: RequestContext, text: str) -> str:

@@ -16,6 +16,7 @@ from uuid import uuid4
 
 import orjson
 from jinja2 import Environment, pass_context
+from jinja2.runtime import Context
 from markupsafe import Markup
 from werkzeug import Request, Response
 from werkzeug.exceptions import NotFound
@@ -123,6 +124,11 @@ def static_response(request: Request, name: str) -> Response:
     return response.make_conditional(request)
 
 
+def _product_names(context: Context, order_id: str) -> dict[str, str]:
+    """Return the page's product names. On a page with several orders, those of this order's lines take precedence."""
+    return {**context.get("product_names", {}), **context.get("line_names", {}).get(order_id, {})}
+
+
 def _time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
     """Render a `<time>` element in the shop's time zone. dashboard.js adds the browser's time as a tooltip."""
     if value is None:
@@ -164,7 +170,7 @@ def _environment(zone: tzinfo) -> Environment:
         "day": formatting.day,
         "readable": partial(formatting.readable, zone),
         "shop_words": pass_context(
-            lambda context, text: formatting.readable(zone, text, context.get("product_names", {}))
+            lambda context, text, order_id="": formatting.readable(zone, text, _product_names(context, order_id))
         ),
     }
     env.globals |= {"labels": display_text, "buttons": buttons, "version": _version, "new_form_id": lambda: uuid4().hex}

@@ -13,7 +13,7 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused, NotFound
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility, order_charges
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
@@ -21,7 +21,7 @@ from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
-from orderwright.entrypoints.web.dashboard.products import with_names
+from orderwright.entrypoints.web.dashboard.products import require_name, with_names
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.shipping import file_response
 from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route, ViewResult, action_routes
@@ -29,6 +29,7 @@ from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Ro
 PAGE_SIZE = 50
 SETTLE_LATER = "later"
 _SKU = re.compile(r"sku-([0-9]{1,6})")
+_NAME = re.compile(r"name-([0-9]{1,6})")
 _SETTLEMENTS = {
     Resolution.REFUND: "settle {units}",
     Resolution.REPLACE: "replace {units}",
@@ -46,6 +47,7 @@ def index(context: RequestContext) -> Page:
         "entries": [entry for _, entry in page],
         "names": context.customer_names(entry.order_id for _, entry in page),
         "products": queries.products.names(line.sku for _, entry in page for line in entry.lines[:3]),
+        "line_names": queries.products.names_in_orders(entry.order_id for _, entry in page),
         "before": page[-1][0] if len(page) == PAGE_SIZE else None,
         "behind_s": queries.pipeline.behind_s(),
     }
@@ -234,12 +236,16 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
         raise CommandRefused("choose what the customer gets, such as a refund or a replacement", field="resolution")
     currency = context.currency(order_id)
     is_refund = form["resolution"] == Resolution.REFUND  # a preselected box is also sent with any other choice
+    skus = {int(line[1]): sku for name, sku in form.items() if (line := _SKU.fullmatch(name))}
+    for number in skus if form["resolution"] == Resolution.REPLACE else ():
+        require_name(context, order_id, f"sku-{number}", f"name-{number}")
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
         "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
         "shipping": is_refund and "shipping" in request.form,
         "order_fees": is_refund and "order_fees" in request.form,
-        "skus": {int(line[1]): sku for name, sku in form.items() if (line := _SKU.fullmatch(name))},
+        "skus": skus,
+        "names": {int(line[1]): text for name, text in form.items() if (line := _NAME.fullmatch(name))},
         "address": parse_address(request) if form.keys() & ADDRESS else None,
         "replacement_id": form.get("replacement_id", ""),
         "earlier_refunds": choice(request, "earlier_refunds", EarlierRefunds) if "earlier_refunds" in form else None,
@@ -264,7 +270,8 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
     for number, sku in (command.skus or {}).items():
         line = context.order_view(command.order_id).placed.lines_by_number().get(number)
         if line:  # the command refuses any other number
-            name = context.runtime.queries.products.names([sku]).get(sku)
+            listed = context.runtime.queries.products.catalog_names([encode_id(sku)])
+            name = (command.names or {}).get(number) or listed.get(encode_id(sku))
             yield f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}."
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))

@@ -52,7 +52,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
         "state": state,
         "parcel": pick_list.parcel_row(entry),
         "packing": packing(state),
-        "product_names": product_names(context, [entry.change]),
+        "product_names": product_names(context, [entry.change], order_id),
         "shows_texts": pick_list.shows_texts(context),
         "warning": reason_not_to_ship(view, number),
         "to_pull": [parcel for parcel in parcels_to_pull(view) if parcel.parcel == number],
@@ -76,7 +76,7 @@ def shipped_form(name: str, context: RequestContext, number: int, order_id: str)
     lines = pick_list.parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
     data = {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines}
     if question := question_for_packer(view, number):
-        data |= {"question": question, "product_names": product_names(context, question.texts())}
+        data |= {"question": question, "product_names": product_names(context, question.texts(), order_id)}
     return Page(f"forms/{name}.html", data)
 
 

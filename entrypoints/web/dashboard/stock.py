@@ -94,7 +94,7 @@ def receive(context: RequestContext) -> ViewResult:
     if stock_lines.has_lines(context):
         subject = f"Delivery {delivery}, part {part}" if part else f"Delivery {delivery}"
         action = f"Add {{units}} at {_lines_warehouse(context)}"
-        return stock_lines.StockLines(context, create, subject, action).confirm("Stock received.")
+        return stock_lines.StockLines(context, create, subject, action, reads_names=True).confirm("Stock received.")
     command = create(*stock_item(context))
     repeat = CommandRefused(
         "these units were already received under this delivery ID; if more have arrived, enter their delivery note number",

@@ -21,7 +21,16 @@ from orderwright.application.stock.commands import ReceiveStock, similar_deliver
 from orderwright.application.stock.count_batches import CountedSku, CountRun
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.stock.stock_csv import ColumnNames, StockTable, describe_sums, merge_rows, pasted_table
+from orderwright.application.stock.products import save_names
+from orderwright.application.stock.stock_csv import (
+    NAME,
+    ColumnNames,
+    StockTable,
+    describe_sums,
+    merge_rows,
+    pasted_table,
+    product_names,
+)
 from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
@@ -81,6 +90,8 @@ class StockLines:
     action: str
     """The preview's heading, with `{units}` in place of the total."""
     is_count: bool = False
+    reads_names: bool = False
+    names: dict[str, str] = field(default_factory=dict)
     lines: list[Line] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     similar_ids: Sequence[str] = ()
@@ -107,6 +118,7 @@ class StockLines:
         if not pending or confirmed not in {None, digest}:
             return self._page("changed" if confirmed else "preview")
         try:
+            save_names(self.context.runtime.queries.products.catalog, self.names)
             book()
         except EffectChanged:
             return self._page("changed")
@@ -138,7 +150,8 @@ class StockLines:
         warehouse = form.get("warehouse", "")
         names = ColumnNames(form.get("sku_column", "").strip(), form.get("quantity_column", "").strip())
         file = pasted_table(text, has_header=any(names))
-        table: CountFile | StockTable = StockTable(file, "quantity", warehouse=warehouse, names=names)
+        extra_columns = [NAME] if self.reads_names else []
+        table: CountFile | StockTable = StockTable(file, "quantity", extra_columns, warehouse=warehouse, names=names)
         if self.is_count:
             table = CountFile(path=file, warehouse=warehouse, names=names)
         rows = list(table)
@@ -163,6 +176,8 @@ class StockLines:
             if line.note or (line.unknown and "new_skus" not in form):
                 line.state = State.SKIPPED
             self.lines.append(line)
+        booked = {line.sku for line in self._in(State.PENDING)}
+        self.names = product_names(row for row in rows if decode_id(row.sku) in booked)
 
     def _review(self) -> Callable[[], object]:
         """Find each line's change with a dry run. Return the function that books these changes."""
@@ -256,7 +271,7 @@ class StockLines:
             "lines": sorted(self.lines, key=lambda line: (list(State).index(line.state), not line.change)),
             "changes": [line.change for line in pending],
             "totals": {state.value: len(self._in(state)) for state in State},
-            "names": {} if is_interrupted else self.context.runtime.queries.products.names(skus),
+            "names": {} if is_interrupted else self.context.runtime.queries.products.names(skus) | self.names,
             "warnings": self.warnings,
             "similar_ids": self.similar_ids,
             "offers_new_skus": can_add_skus and any(line.unknown for line in self.lines),

@@ -153,9 +153,9 @@ class ReadModelQueries:
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [query_interface.DeliveryRow(*row) for row in rows]
 
-    def products(self, skus: Sequence[str]) -> list[tuple[str, str, int | None]]:
-        """Return (SKU, name or "", available units or None) for the SKUs that orders, stock or bundles know."""
-        return self._product_rows("known", skus=list(skus))
+    def products(self, skus: Sequence[str], language: str) -> list[tuple[str, str, int | None]]:
+        """Return (SKU, name or "", available units or None) for each known SKU. A name may be from an order."""
+        return self._product_rows("known", skus=list(skus), language=language)
 
     def similar_skus(self, sku: str, spellings: Sequence[str], *, limit: int) -> list[str]:
         """Return the known SKUs among `spellings`, and those that sort next to `sku`. Case does not matter."""

@@ -19,7 +19,7 @@ from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
-_SAVE_NAMES = load("products")["save_names"]
+_PRODUCTS = load("products")
 OPERATOR_PREFIXES = frozenset({"web", "cli"})
 COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "closed", StepFailed: "died"}
 EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
@@ -35,6 +35,11 @@ class Overview(Projection):
     has_shared_rows = True  # the names, and the counts by minute
     skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])
     names = Table("product_names_v1", {"sku": "text", "name": "text", "position": "bigint"}, key=["sku"])
+    languages = Table(
+        "product_languages_v1",
+        {"sku": "text", "language": "text", "name": "text", "position": "bigint"},
+        key=["sku", "language"],
+    )
     rates = Table(
         "order_rates_v1",
         {"minute": "timestamptz", "accepted": "bigint", "closed": "bigint", "died": "bigint"},
@@ -84,16 +89,32 @@ class Overview(Projection):
 
     @staticmethod
     def _save_names(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
-        """Keep each SKU's latest name. A nameless download gets a row too, because no stock record makes it known."""
-        latest: dict[str, tuple[int, str]] = {}
+        """Keep each SKU's latest name for staff, overall and by language. The name of an erased customer's line is "".
+
+        Edits and replacement orders, whose total is 0, give no names, because earlier releases copied theirs from other
+        customers' orders. Their SKUs get an empty name, as does a nameless download, which no stock record makes known.
+        """
+        nameless = (0, "", "")  # position, name and the owner of the customer's key
+        latest: dict[str, tuple[int, str, str]] = {}
+        by_language: dict[tuple[str, str], tuple[int, str, str]] = {}
         for envelope in events:
-            for line in (*envelope.event.lines, *[bundle.line for bundle in envelope.event.bundles]):
-                if line.name or line.digital:
-                    position = envelope.position if line.name else 0  # any name replaces an empty one
-                    latest[line.sku] = max((position, line.name), latest.get(line.sku, (0, "")))
+            event = envelope.event
+            gives_names = envelope.kind is OrderPlaced and event.total.amount > 0
+            for line in (*event.lines, *[bundle.line for bundle in event.bundles]):
+                if line.name and gives_names:
+                    named = (envelope.position, line.name, event.person.owner)
+                    key = (line.sku, event.language or "")
+                    latest[line.sku] = max(named, latest.get(line.sku, nameless))
+                    by_language[key] = max(named, by_language.get(key, nameless))
+                elif line.name or line.digital:
+                    latest.setdefault(line.sku, nameless)
+        columns = ("positions", "names", "owners")
+        if by_language:  # a fixed order of tables and rows prevents deadlocks
+            translated = [(*key, *by_language[key]) for key in sorted(by_language)]
+            store.execute(_PRODUCTS["save_languages"], column_arrays(translated, "skus", "languages", *columns))
         if latest:
-            rows = [(sku, *latest[sku]) for sku in sorted(latest)]  # a fixed order prevents deadlocks
-            store.execute(_SAVE_NAMES, column_arrays(rows, "skus", "positions", "names"))
+            rows = [(sku, *latest[sku]) for sku in sorted(latest)]
+            store.execute(_PRODUCTS["save_names"], column_arrays(rows, "skus", *columns))
 
     @staticmethod
     def _count(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:

@@ -151,6 +151,15 @@ def test_an_email_service_gets_both_messages_with_their_usual_keys_and_facts(shi
     ]
 
 
+def test_the_email_about_an_exchange_names_the_new_product(stocked, inbox):
+    stocked.take_back("o1", {1: 2}, resolution="replace", skus={1: "mug"}, names={1: "Becher <groß>"})
+    stocked.take_back("o1", {2: 1}, resolution="replace")
+    exchange, reshipment = (email for email in inbox if "Ihr Ersatz" in email["Subject"])
+    assert "Sie erhalten:\n\n- 2 x Becher <groß>\n" in text_of(exchange)
+    assert "Becher &lt;groß&gt;" in html_of(exchange)
+    assert "Sie erhalten:" not in text_of(reshipment)
+
+
 def test_a_return_that_is_cancelled_before_its_email_sends_nothing(stocked, inbox):
     stocked.handler.execute(c.CreateReturn("o1"), actor="staff")
     stocked.do(c.CancelReturn("o1", number=1))

@@ -291,7 +291,7 @@ def test_a_product_has_the_shops_name_before_any_order_names_it(connect):
     shop = connect(**FOLLOW)
     shop.work()
     products = shop.runtime.queries.products
-    assert products.names(["CUP"])["CUP"] in {"CUP & more", "Product CUP"}
+    assert products.catalog_names(["CUP"])["CUP"] in {"CUP & more", "Product CUP"}
     assert products.search(products.names(["CUP"])["CUP"], 5) == ["CUP"]
 
 

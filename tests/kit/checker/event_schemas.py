@@ -632,6 +632,7 @@ SHAPES_2["StockBackordered"] = {
 }
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
+SHAPES_2["ReturnSettled"] = {**SHAPES["ReturnSettled"], "exchanged_for": [{**UNITS, "name": "text"}]}
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}

@@ -20,6 +20,7 @@ from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, order
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.gateways.providers import PROVIDERS
 from orderwright.infrastructure.gateways.router import GatewayRouter
+from orderwright.infrastructure.postgres.projections import verify
 from tests.kit.custom_steps.erp import fake_erp
 from tests.kit.orders import order_document
 from tests.kit.postgres.projections import catch_up, execute
@@ -177,9 +178,17 @@ def test_every_token_of_a_checkout_payment_stays_readable_for_the_business_rules
     assert prefixes == set(CHECKOUT_PREFIXES)
 
 
-def test_the_name_of_a_product_has_no_personalization_and_outlives_an_erasure(pipeline):
+def test_an_erasure_removes_the_names_of_the_customers_lines_and_a_replay_does_not_restore_them(pipeline):
+    def names():
+        catch_up(pipeline.database_url)
+        assert verify(pipeline.database_url, ["overview"]) == []  # it compares the tables with a replay
+        query = "SELECT sku, name FROM product_names_v1 UNION SELECT sku, name FROM product_languages_v1 ORDER BY 1"
+        return execute(pipeline.database_url, query)
+
     pipeline.client.submit(ORDER)
+    other = order_document("o2", {"sku": "POT", "name": "Teapot", "quantity": 1, "amount": 995})
+    pipeline.client.submit(other | {"customer_id": "c2"})
     pipeline.run_until_idle()
+    assert names() == [("CUP", "Engraved cup"), ("POT", "Teapot")]
     cancel_and_erase(pipeline, ["o1"])
-    catch_up(pipeline.database_url)
-    assert execute(pipeline.database_url, "SELECT sku, name FROM product_names_v1") == [("CUP", "Engraved cup")]
+    assert names() == [("CUP", ""), ("POT", "Teapot")]

@@ -1,14 +1,17 @@
 """The names of products: their read model, the search for SKUs, and the lines that edits and exchanges add."""
 
+import dataclasses
 from contextlib import ExitStack
 
 import psycopg
 import pytest
+from msgspec.structs import replace
 
 from orderwright import commands
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.application.settings.loader import load
+from orderwright.application.stock.products import save_names
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order import OrderEdited
@@ -24,6 +27,7 @@ from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.shop.pipeline import drive
 
+ENGRAVED = "Mug, engraved for Greta"
 NAMES = "SELECT sku, name FROM product_names_v1"
 BLOCKED_TABLES = """SELECT relation::regclass::text FROM pg_locks
     WHERE pid = pg_backend_pid() AND locktype = 'relation' AND mode IN ('ExclusiveLock', 'AccessExclusiveLock')"""
@@ -47,7 +51,7 @@ def history():
     ]
 
 
-LATEST = {"cup": "Cup", "guide": "Care guide", "set": "Tea set", "tray": "Oak tray", "font": "", "lid": "Lid"}
+LATEST = {"cup": "Cup", "guide": "Care guide", "set": "Tea set", "tray": "Oak tray", "font": "", "lid": ""}
 
 
 @pytest.fixture
@@ -73,17 +77,43 @@ def test_a_partition_that_lags_does_not_bring_an_old_name_back(database):
     assert dict(execute(database, NAMES))["cup"] == "Cup"
 
 
-def test_the_migration_derives_the_names_from_existing_orders(database):
-    store_events(database, history())
+def test_the_migrations_derive_the_names_from_existing_orders_without_erased_or_copied_text(database):
+    engraved = an_order(line("mug", ENGRAVED), order_id="f")
+    engraved = replace(engraved, person=replace(engraved.person, owner="greta"))
+    copied = OrderEdited(number=1, units=(), lines=(line("mug", ENGRAVED, 3),), total=eur(3000), stood_down=(), at=NOON)
+    replacement = replace(an_order(line("mug", ENGRAVED), order_id="g"), total=eur(0))
+    store_events(database, [*history(), ("order-f", engraved), ("order-b", copied), ("order-g", replacement)])
+    execute(database, "INSERT INTO person_keys (owner, master, erased_at) VALUES ('greta', '', now())")
     catch_up(database, models=["overview"])
-    store_events(database, [("order-f", an_order(line("cup", "Not projected yet"), order_id="f"))])
-    execute(database, "TRUNCATE product_names_v1")
-    [backfill] = [path for path in ROOT.glob("migrations/*.sql") if "INSERT INTO product_names_v1" in path.read_text()]
-    with psycopg.connect(database) as connection:
-        connection.execute(backfill.read_bytes())
-        assert connection.execute(BLOCKED_TABLES).fetchall() == []  # so the intake works while it reads all events
-    assert dict(execute(database, NAMES)) == LATEST
+    store_events(database, [("order-h", an_order(line("cup", "Not projected yet"), order_id="h"))])
+    execute(database, "TRUNCATE product_names_v1, product_languages_v1")
+    for name in ("existing_product_names", "names_from_orders"):
+        [backfill] = ROOT.glob(f"migrations/*_{name}.sql")
+        with psycopg.connect(database) as connection:
+            connection.execute(backfill.read_bytes())
+            assert connection.execute(BLOCKED_TABLES).fetchall() == []  # so the intake works while it reads all events
+    assert dict(execute(database, NAMES)) == LATEST | {"mug": ""}
     assert verify(database, ["overview"]) == []
+
+
+def test_staff_find_a_sku_by_its_name_in_any_language_and_see_the_one_in_the_shops(database, make_runtime):
+    names = {"en": "T-shirt, navy", "de": "T-Shirt, dunkelblau", "fr": "T-shirt bio, marine"}
+    orders = [an_order(line("tee", name), order_id=language, language=language) for language, name in names.items()]
+    store_events(database, [(f"order-{order.order_id}", order) for order in orders])
+    catch_up(database, models=["overview"])
+    products = make_runtime().queries.products
+    assert [products.search(word, 5) for word in ("navy", "dunkelblau", "marine", "shirt")] == [["tee"]] * 4
+    assert [products.names(["tee"], language)["tee"] for language in ("", "de", "it")] == list(names.values())
+    assert products.catalog_names(["tee"]) == {}
+
+
+def test_the_settings_come_before_a_connected_shop_and_that_before_a_delivery(make_runtime):
+    products = make_runtime(products={"cup": {"name": "Configured"}}).queries.products
+    save_names(products.catalog, {"cup": "Listed", "pot": "Listed"}, shop="main")
+    save_names(products.catalog, {"cup": "Delivered", "pot": "Delivered", "lid": "Old", "tray": " "})
+    save_names(products.catalog, {"lid": " Glass\n lid\0"})
+    expected = {"cup": "Configured", "pot": "Listed", "lid": "Glass lid"}
+    assert products.catalog_names([*expected, "tray"]) == products.names([*expected, "tray"]) == expected
 
 
 def test_products_are_found_by_sku_and_by_name_and_unknown_skus_get_the_nearest_match(shop, database, make_runtime):
@@ -131,17 +161,19 @@ def test_products_are_found_by_sku_and_by_name_and_unknown_skus_get_the_nearest_
 
 def test_an_edit_stores_the_names_and_its_repeat_is_a_duplicate_after_a_name_changed(shop, database, make_runtime):
     shop.policy = Policy(sender="person")
-    shop.place_lines("names", line("lid", "Lid"), line("set", "Tea set", 2), line("cup", "Cup", 3))
+    shop.place_lines("other", line("lid", ENGRAVED), line("set", ENGRAVED, 2), line("mug", ENGRAVED, 3))
+    save_names(make_runtime().queries.products.catalog, {"lid": "Lid", "set": "Tea set", "cup": "Cup"})
     shop.place_lines("o1", line("pot", "Pot"))
     shop.store.bundles.save([RecipeChange("set", SET, "defined")], "test")
     catch_up(database)
-    add = [commands.NewLine(sku=sku, name=name, quantity=1, amount=0) for sku, name in (("set", ""), ("lid", "Own"))]
+    entered = {"set": "", "lid": "Own", "mug": ""}
+    add = [commands.NewLine(sku=sku, name=name, quantity=1, amount=0) for sku, name in entered.items()]
     edit = commands.EditOrder("o1", swap=[commands.Swap(line=1, sku="lid")], add=add)
 
     make_runtime().handler().execute(edit, actor="staff", key="k")
 
     lines = shop.view("o1").order.editing
-    assert [line.name for line in lines.ordered_lines()] == ["Lid", "Tea set", "Own"]
+    assert [line.name for line in lines.ordered_lines()] == ["Lid", "Tea set", "Own", ""]
     assert [line.name for line in lines.lines if line.bundle] == ["Cup", "Oak tray"]
     handler = make_runtime(products={"lid": {"name": "Glass lid"}}).handler()
     assert handler.execute(edit, actor="staff", key="k").status is Status.DUPLICATE
@@ -150,14 +182,17 @@ def test_an_edit_stores_the_names_and_its_repeat_is_a_duplicate_after_a_name_cha
         handler.execute(renamed, actor="staff", key="k")
 
 
-def test_an_exchange_stores_the_name_of_the_new_product(shop, make_runtime):
+@pytest.mark.parametrize(("names", "expected"), [(None, "Teapot"), ({1: "Teekanne"}, "Teekanne")])
+def test_an_exchange_stores_the_name_of_the_new_product(shop, make_runtime, names, expected):
     shop.receive("cup")
     shop.place_lines("o1", line("cup", "Cup"))
     shop.worker()
     drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
     handler = make_runtime(products={"pot": {"name": "Teapot"}}).handler()
     handler.execute(commands.CreateReturn("o1", lines={1: 1}), actor="staff")
-    handler.execute(
-        commands.ReceiveReturn("o1", number=1, restock=False, resolution="replace", skus={1: "pot"}), actor="staff"
-    )
-    assert [line.name for line in shop.view("o1-R1").placed.lines] == ["Teapot"]
+    exchange = commands.ReceiveReturn("o1", number=1, restock=False, resolution="replace", skus={1: "pot"}, names=names)
+    handler.execute(exchange, actor="staff", key="k")
+    assert [line.name for line in shop.view("o1-R1").placed.lines] == [expected]
+    assert handler.execute(exchange, actor="staff", key="k").status is Status.DUPLICATE
+    with pytest.raises(KeyConflict):
+        handler.execute(dataclasses.replace(exchange, names={1: "Other"}), actor="staff", key="k")

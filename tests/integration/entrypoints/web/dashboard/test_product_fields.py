@@ -4,6 +4,7 @@ import base64
 
 import pytest
 
+from orderwright import commands
 from orderwright.domain.process import Policy
 from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -84,7 +85,39 @@ def test_a_filter_that_finds_nothing_names_the_nearest_sku(admin):
     assert "Did you mean CAP (Wool cap)?" in text(admin.get("/warehouse?sku=CAPS"))
 
 
-def test_swapped_and_nameless_lines_show_their_names_and_the_totals_have_one_row_per_sku(shop, admin, database):
+def test_a_name_in_another_order_reaches_only_staff(admin):
+    assert "Wool cap" not in text(admin.get("/slips?parcel=o1/1"))
+    refused = admin.review("/order/o1", "/edit/", line_1_sku="TEE-NAVY-S")
+    assert (refused.status_code, f'Another order calls it "{SMALL}"' in text(refused)) == (409, True)
+
+
+def test_an_exchange_asks_for_the_name_and_lists_show_each_lines_own(shop, admin, database, runtime):
+    handler = runtime.handler()
+    handler.execute(commands.ShipParcel("o1", parcel=1, tracking="T1"), actor="staff")
+    drive(shop, lambda: "HandedOver" in shop.event_types("o1"), wake_ready_jobs=True)
+    handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="staff")
+    shop.place_lines("o2", line(1, "TEE-NAVY-M", "T-shirt bio, marine"))
+    catch_up(database)
+    for path in ("/attention", "/returns"):
+        page = text(admin.get(path))
+        assert ("T-shirt, M" in page, "marine" in page) == (True, False), path
+
+    handler.execute(commands.ApproveReturn("o1", number=1), actor="staff")
+    handler.execute(commands.ReceiveReturn("o1", number=1, restock=False), actor="staff")
+    refused = admin.review("/order/o1", "/settle-return/", resolution="replace", **{"sku-1": "TEE-NAVY-S"})
+    assert (refused.status_code, "TEE-NAVY-S has no name yet" in text(refused)) == (409, True)
+    review = admin.confirm(refused, **{"name-1": "Small tee"})
+    assert "T-shirt, M is exchanged for Small tee (TEE-NAVY-S)." in text(review)
+    admin.follow(admin.confirm(review))
+    assert [line.name for line in shop.view("o1-R1").placed.lines] == ["Small tee"]
+
+
+def test_swapped_and_nameless_lines_show_the_names_from_a_delivery_and_the_totals_have_one_row_per_sku(
+    shop, admin, database
+):
+    delivery = {"id": "a" * 32, "warehouse": "MAIN", "delivery": "D-1", "confirmed": ""}
+    lines = f"SKU;Name (en);Name (de);Quantity\nCAP;Wool cap;Mütze;1\nTEE-NAVY-S;{SMALL};;1"
+    admin.follow(admin.confirm(admin.post("/stock/receive", delivery | {"lines": lines})))
     assert "Wool cap" in text(admin.get("/edit/o1"))
     admin.follow(admin.submit("/order/o1", "/edit/", line_1_sku="TEE-NAVY-S"))
     drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, wake_ready_jobs=True)
