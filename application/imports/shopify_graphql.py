@@ -40,7 +40,7 @@ _LINE_FIELDS = (
 )
 _SHIPPING_FIELDS = ("title", f"currentDiscountedPriceSet.{_AMOUNT}", f"taxLines.priceSet.{_AMOUNT}")
 _FULFILLMENT_STATUSES = {"open": "", "fulfillment_not_required": "", "partially_fulfilled": "partial"}
-_GRAMS = {"GRAMS": 1, "KILOGRAMS": 1000, "OUNCES": 28.349523125, "POUNDS": 453.59237}
+GRAMS = {"GRAMS": 1, "KILOGRAMS": 1000, "OUNCES": 28.349523125, "POUNDS": 453.59237}
 
 
 class GraphqlOrder(ExportedOrder):
@@ -231,8 +231,8 @@ def _grams(weight: JsonObject) -> int | None:
     if not weight.has("value"):
         return None
     with suppress(KeyError, ValueError, OverflowError):
-        return round(float(weight.text("value")) * _GRAMS[weight.text("unit").upper()])
-    raise CommandRefused(f"must be a number with one of the units {', '.join(_GRAMS)}", field="lineItems.weight")
+        return round(float(weight.text("value")) * GRAMS[weight.text("unit").upper()])
+    raise CommandRefused(f"must be a number with one of the units {', '.join(GRAMS)}", field="lineItems.weight")
 
 
 def _address(address: JsonObject) -> dict[str, str]:

@@ -65,6 +65,7 @@ class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     sku: str
+    weight_g: int = 0
     is_counted: bool = False
     is_new: bool = False
     expected: int | None = None
@@ -162,6 +163,9 @@ class ShopStore(Protocol):
 
     def stock_rows(self, shop: str, skus: Collection[str] | None = None) -> dict[str, ShopStockRow]:
         """Return the existing rows of these SKUs, or of all."""
+
+    def weights(self, skus: Collection[str]) -> Mapping[str, int]:
+        """Return the grams per unit of those encoded SKUs whose weight any shop has stated."""
 
     def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
         """Return the stored deductions of these orders."""

@@ -24,7 +24,7 @@ from orderwright.application.shipping.batch_types import (
     parse_parcel,
 )
 from orderwright.application.shipping.html_documents import HTML
-from orderwright.application.shipping.label_defaults import LabelDefaults
+from orderwright.application.shipping.label_defaults import LabelDefaults, ShopWeights
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
 from orderwright.application.shipping.packing_slips import Slip, render_slips
@@ -67,6 +67,7 @@ class PrintBatchBuilder:
     log_data_access: Callable[[str, Sequence[str]], None]
     settings: Settings
     store: EventStore
+    shop_weights: ShopWeights | None = None
 
     def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return the current labels of the selected parcels, each followed by its paper customs forms if possible."""
@@ -143,7 +144,7 @@ class PrintBatchBuilder:
         selected, skipped, has_more = self._select(selection, "address")
         if selection.pick_list:  # the batch is complete without the pickups
             selected = [parcel for parcel in selected if parcel.view.fulfillments[parcel.number].needs_label()]
-        defaults = LabelDefaults(self.settings)
+        defaults = LabelDefaults(self.settings, self.shop_weights)
         rows = {}
         included = []
         for parcel in selected:

@@ -3,19 +3,26 @@
 The defaults cover the sender's address, weights, parcel size and customs data.
 """
 
+from collections.abc import Callable, Collection, Mapping
+
 from msgspec.structs import replace
 
 from orderwright.application.settings.shipping_settings import ProductSettings
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.shipping import ParcelItem, ShipFrom, TaxId
+
+ShopWeights = Callable[[Collection[str]], Mapping[str, int]]
+"""Looks up the grams per unit that connected shops have for these encoded SKUs."""
 
 
 class LabelDefaults:
     """Fills in the values that neither the order nor an operator supplied."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, shop_weights: ShopWeights | None = None) -> None:
         self._settings = settings
+        self._shop_weights = shop_weights if any(shop.follow_stock for shop in settings.shops.values()) else None
         self._default = settings.products.get("*", ProductSettings())
         self._senders = {
             warehouse: ShipFrom(
@@ -30,7 +37,11 @@ class LabelDefaults:
 
     def __call__(self, request: BuyLabel) -> BuyLabel:
         """Return the completed request. The parcel's weight stays unknown if that of any item is unknown."""
-        items = tuple(map(self._complete, request.items)) if self._settings.products else request.items
+        unweighed = {encode_id(item.sku) for item in request.items if not item.weight_g}
+        from_shops = self._shop_weights(unweighed) if self._shop_weights and unweighed else {}
+        items = request.items
+        if self._settings.products or from_shops:
+            items = tuple(self._complete(item, from_shops.get(encode_id(item.sku), 0)) for item in items)
         weights = [item.weight_g for item in items]
         total = sum(weights) + self._settings.packaging_weight_g if weights and all(weights) else 0
         return replace(
@@ -41,12 +52,13 @@ class LabelDefaults:
             ship_from=request.ship_from or self._senders.get(request.warehouse),
         )
 
-    def _complete(self, item: ParcelItem) -> ParcelItem:
+    def _complete(self, item: ParcelItem, shop_weight_g: int) -> ParcelItem:
         default = self._default
         product = self._settings.products.get(item.sku, default)
+        own_weight_g = 0 if product is default else product.weight_g
         return replace(
             item,
-            weight_g=item.weight_g or (product.weight_g or default.weight_g) * item.quantity,
+            weight_g=item.weight_g or (own_weight_g or shop_weight_g or default.weight_g) * item.quantity,
             hs_code=item.hs_code or product.hs_code or default.hs_code or "",
             origin_country=item.origin_country or product.origin_country or default.origin_country or "",
         )

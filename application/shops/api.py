@@ -173,7 +173,8 @@ class Product:
     """A physical product or variant on sale. `sku` is empty if it has none of its own.
 
     `quantity` is None if the shop does not count its stock separately. `is_elsewhere` means that only other locations
-    stock it. `lacks_weight` is reliable only if the caller asked for weights. `raw` is for the adapter.
+    stock it. `weight_g` is 0 if it has no weight, and can be None unless the caller asked for weights.
+    `raw` is for the adapter.
     """
 
     sku: str
@@ -181,7 +182,7 @@ class Product:
     quantity: int | None
     uses_parent_stock: bool = False
     is_elsewhere: bool = False
-    lacks_weight: bool = False
+    weight_g: int | None = None
     raw: object = field(default=None, repr=False)
 
 

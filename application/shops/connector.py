@@ -83,7 +83,10 @@ class ShopConnector:
         if follower:
             follower.lease = lease
         # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
-        products = self.stock.read() if stock and poll and (settings.publish_stock or follower) else None
+        products = None
+        if stock and poll and (settings.publish_stock or follower):
+            is_thorough = since is not None or _needs_sweep(cursor)
+            products = self.stock.read(with_weights=settings.follow_stock and is_thorough)
         errors = list[str]()
         try:
             if poll:
@@ -145,7 +148,7 @@ class ShopConnector:
         rising = set[str]()
         for _ in range(MAX_COMPARISONS):
             if must_read:
-                products = self.stock.read()
+                products = self.stock.read(with_weights=True)
                 cursor = self._cursor(None)
                 self._queue_shop_changes(cursor, None, lease)
                 yield from self._process(cursor, lease, limit_s)

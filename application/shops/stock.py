@@ -40,9 +40,9 @@ class StockPublisher:
     catalog: ProductCatalog
     follower: StockFollower | None
 
-    def read(self) -> Products:
+    def read(self, *, with_weights: bool = False) -> Products:
         try:
-            return list(self.calls.stream(self.calls.api.products(), size=BATCH))
+            return list(self.calls.stream(self.calls.api.products(with_weights=with_weights), size=BATCH))
         except (Transient, Poison) as error:
             return error
 

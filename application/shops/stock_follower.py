@@ -38,7 +38,7 @@ MAX_FIGURE = 10**9
 class Round:
     """One comparison of the catalog with the rows, all by encoded SKU. `changed` has the rows that are not stored yet.
 
-    `needs_confirmation` means that another read of the catalog can confirm a figure right away.
+    `needs_confirmation` means that another read of the catalog can confirm a figure right away, or add a weight.
     """
 
     products: Mapping[str, Product]
@@ -147,7 +147,7 @@ class StockFollower:
         confirmed = set()
         for sku, product in current.products.items():
             figure = product.quantity
-            row = current.rows.get(sku) or ShopStockRow(sku=sku)
+            row = _weighed(current.rows.get(sku) or ShopStockRow(sku=sku), product)
             if figure is None:
                 if _is_settled(current.rows.get(sku), product):
                     current.put(row)
@@ -221,7 +221,9 @@ class StockFollower:
     def _first_row(self, current: Round, sku: str, listed_at: datetime) -> ShopStockRow:
         """Return a row that starts from the product's present state."""
         product = current.products[sku]
-        row = ShopStockRow(sku=sku)
+        earlier_weight_g = current.rows[sku].weight_g if sku in current.rows else 0
+        row = _weighed(ShopStockRow(sku=sku, weight_g=earlier_weight_g), product)
+        current.needs_confirmation |= product.weight_g is None  # the next read includes the weights
         if product.quantity is None:
             return row
         return figures.accepted(replace(row, is_counted=True, since=listed_at), product.quantity, current.history)
@@ -367,6 +369,11 @@ class StockFollower:
         if self.lease and current.changed:
             self.store.save_stock(self.name, current.changed.values(), {}, self.lease.guard)
             current.changed = {}
+
+
+def _weighed(row: ShopStockRow, product: Product) -> ShopStockRow:
+    """Return the row with the product's weight, if this read has it."""
+    return replace(row, weight_g=row.weight_g if product.weight_g is None else product.weight_g)
 
 
 def _is_settled(row: ShopStockRow | None, product: Product) -> bool:

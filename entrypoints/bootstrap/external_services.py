@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from orderwright.application.engine.wakeups import SendWakeUps
     from orderwright.application.ports.health_queries import ServiceHealth, SimulatedServices
     from orderwright.application.ports.shipping_labels import CarrierShipments
+    from orderwright.application.shipping.label_defaults import ShopWeights
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
     from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
@@ -68,7 +69,11 @@ class Gateway:
             provider.validate(amount, token)
 
     def router(
-        self, bindings: PaymentBindings, shipments: "CarrierShipments", product_names: ProductNames | None = None
+        self,
+        bindings: PaymentBindings,
+        shipments: "CarrierShipments",
+        product_names: ProductNames | None = None,
+        shop_weights: "ShopWeights | None" = None,
     ) -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.adapter_selection import SYNC_REQUIRED, build_router
@@ -79,11 +84,13 @@ class Gateway:
         if lacks_payment_sync(settings):
             raise Misconfigured(SYNC_REQUIRED)
         if not can_mix_live_and_simulated(settings):
-            return build_router(settings, self._exit_stack, bindings, shipments, product_names)
+            return build_router(settings, self._exit_stack, bindings, shipments, product_names, shop_weights)
         services = self.simulated_services()
         _refuse_harmful_simulation(services)
         is_live = bool(services.live_connections)
-        router = build_router(settings, self._exit_stack, bindings, shipments, product_names, is_live=is_live)
+        router = build_router(
+            settings, self._exit_stack, bindings, shipments, product_names, shop_weights, is_live=is_live
+        )
         if is_live:  # a simulator refuses this router's requests
             return router
         return replace(router, guard=SimulationGuard(settings, services.unknown, _refuse_harmful_simulation))

@@ -65,6 +65,7 @@ def step_worker(
         runtime.storage.store().payment_bindings,
         runtime.storage.store().carrier_shipments,
         runtime.queries.products.names,
+        runtime.storage.store().shops.weights,
     )
     gateways = replace(gateways, custom_steps=runtime.gateway.custom_steps())
     name = name or process_config.default_name("worker")

@@ -270,7 +270,9 @@ class Queries:
         from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
         store = self._storage.store()
-        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access, self._settings, store)
+        return PrintBatchBuilder(
+            self.pick_list, self.label_documents, log_data_access, self._settings, store, store.shops.weights
+        )
 
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]

@@ -134,6 +134,7 @@ class InProcessPipeline:
         configured = Services(AdapterContext(settings, exit_stack, runtime.storage.store().payment_bindings))
         payments = configured.payments() if settings.payment_service else fakes.payments
         router = fakes.gateways()
+        label_defaults = LabelDefaults(settings, runtime.storage.store().shops.weights)
         return replace(
             router,
             payments=payments,
@@ -141,7 +142,7 @@ class InProcessPipeline:
             risk=configured.risk() if settings.risk_service else fakes.risk,
             carrier=configured.carrier() if settings.carrier_service else fakes.carrier,
             mail=configured.notifier() if settings.mail_service else fakes.mail,
-            label_defaults=LabelDefaults(settings) if settings.carrier_service else router.label_defaults,
+            label_defaults=label_defaults if settings.carrier_service else router.label_defaults,
             warehouse=router.warehouse if settings.warehouse_service in _OFFLINE_SERVICES else configured.warehouse(),
         )
 

@@ -10,7 +10,7 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.providers import Service
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.shipping.label_defaults import LabelDefaults
+from orderwright.application.shipping.label_defaults import LabelDefaults, ShopWeights
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
@@ -30,12 +30,13 @@ SYNC_REQUIRED = (
 )
 
 
-def build_router(
+def build_router(  # noqa: PLR0913 - the settings, and each store that an adapter may use
     settings: Settings,
     exit_stack: ExitStack,
     bindings: PaymentBindings | None = None,
     shipments: CarrierShipments | None = None,
     product_names: ProductNames | None = None,
+    shop_weights: ShopWeights | None = None,
     *,
     is_live: bool = False,
 ) -> GatewayRouter:
@@ -48,7 +49,7 @@ def build_router(
         carrier=services.carrier(),
         mail=services.notifier(),
         risk=services.risk(),
-        label_defaults=LabelDefaults(settings),
+        label_defaults=LabelDefaults(settings, shop_weights),
         warehouse=None if settings.warehouse_service in {"", "manual"} else services.warehouse(),
         own_warehouses={
             item.id: services.own_warehouse(item.id) for item in settings.warehouses if item.has_external_service

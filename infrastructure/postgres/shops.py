@@ -97,6 +97,9 @@ class PostgresShops:
         rows = self._run("stock_rows", shop=shop, skus=None if skus is None else list(skus))
         return {sku: msgspec.json.decode(state, type=ShopStockRow) for sku, state in rows}
 
+    def weights(self, skus: Collection[str]) -> Mapping[str, int]:
+        return dict(self._run("weights", skus=list(skus)))
+
     def deductions(self, shop: str, ids: Collection[str]) -> Deductions:
         return dict(self._run("deductions", shop=shop, ids=list(ids)))
 

@@ -134,6 +134,10 @@ INSERT INTO shop_stock (shop, sku, state)
 SELECT %(shop)s, r.state ->> 'sku', r.state FROM jsonb_array_elements(%(rows)s) AS r(state)
 ON CONFLICT (sku, shop) DO UPDATE SET state = excluded.state
 
+-- name: weights
+SELECT s.sku, max((s.state ->> 'weight_g')::bigint) FROM shop_stock s
+WHERE s.sku = ANY (%(skus)s::text[]) AND s.state ? 'weight_g' GROUP BY s.sku
+
 -- name: deductions
 SELECT d.shop_order_id, d.units FROM shop_deductions d
 WHERE d.shop = %(shop)s AND d.shop_order_id = ANY (%(ids)s::text[])

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from uuid import uuid4
 
-from orderwright.application.imports.shopify_graphql import numeric_id
+from orderwright.application.imports.shopify_graphql import GRAMS, numeric_id
 from orderwright.application.shops.api import Product, StockResult
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.shopify.client import PAGE_INFO, Client, Model
@@ -22,7 +22,7 @@ _VARIANTS = f"""query($search: String, $after: String, $location: ID!) {{
 }}"""
 # A weight adds to the cost of each variant, so fewer fit into one request.
 _WEIGHED_VARIANTS = _VARIANTS.replace("first: 150", "first: 100").replace(
-    "requiresShipping", "requiresShipping measurement { weight { value } }"
+    "requiresShipping", "requiresShipping measurement { weight { unit value } }"
 )
 _SET = """mutation($quantities: [InventoryQuantityInput!]!, $key: String!) {
     inventorySetQuantities(input: {name: "on_hand", reason: "correction", quantities: $quantities})
@@ -39,7 +39,11 @@ class _Level(Model, frozen=True):
 
 
 class _Weight(Model, frozen=True):
+    unit: str
     value: float
+
+    def grams(self) -> int:
+        return max(0, round(self.value * GRAMS.get(self.unit, 0)))
 
 
 class _Measurement(Model, frozen=True):
@@ -96,13 +100,13 @@ def products(client: Client, location: str, *, with_weights: bool) -> Iterator[P
             if is_on_sale and item.requires_shipping and not variant.requires_components:
                 level = item.inventory_level if item.tracked else None
                 quantity = level.quantities[0].quantity if level else None
-                weight = item.measurement.weight
+                weight_g = item.measurement.weight.grams() if item.measurement.weight else 0
                 yield Product(
                     sku=(variant.sku or "").strip(),
                     name=variant.display_name.removesuffix(" - Default Title"),
                     quantity=quantity,
                     is_elsewhere=item.inventory_level is None,
-                    lacks_weight=not (weight and weight.value),
+                    weight_g=weight_g if with_weights else None,
                     raw=item.id,
                 )
 

@@ -95,8 +95,7 @@ class Catalog:
 
     def weight_g(self, key: ProductKey, quantity: int) -> int:
         """Return the weight of these units, or 0 if it is unknown or too large for an order. Call `kinds` first."""
-        grams = self._weights.get(key.variation or key.product, 0) * self._unit_g * quantity
-        return ceil(round(grams, 3)) if grams <= MAX_WEIGHT else 0
+        return _grams(self._weights.get(key.variation or key.product, 0) * self._unit_g * quantity)
 
     def region_name(self, country: str, code: str) -> str:
         """Return the shop's name for a state, such as Tokyo for JP13. Keep a code that carriers expect or it lacks."""
@@ -111,16 +110,19 @@ class Catalog:
         return self._regions[country].get(code) or code
 
     def products(self, *, with_weights: bool) -> Iterator[Product]:
-        has_unit = with_weights and bool(self._read_unit_g())
+        if with_weights:
+            self._unit_g = self._read_unit_g()
+            self._unit_expires = time.monotonic() + _UNIT_CACHE_S
+        unit_g = self._unit_g if time.monotonic() < self._unit_expires else None
         for page in self._client.pages("/products", status="publish", _fields=_FIELDS):
             parents = {item["id"]: item for item in page.items if _is_variable(item)}
             for item in page.items:
                 if not (item["id"] in parents or item.get("virtual") or item.get("type") in ("grouped", "external")):
-                    yield _product(item, None, has_unit=has_unit)
+                    yield _product(item, None, unit_g)
             for item in self._variations(parents, _FIELDS, status="publish"):
                 parent_id = item.get("parent_id")
                 if not item.get("virtual") and isinstance(parent_id, int) and parent_id in parents:
-                    yield _product(item, parents[parent_id], has_unit=has_unit)
+                    yield _product(item, parents[parent_id], unit_g)
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         results: list[StockResult] = ["changed"] * len(quantities)
@@ -194,13 +196,13 @@ def _options(variation: Resource) -> set[tuple[str, str]]:
         return set()
 
 
-def _product(item: Resource, parent: Resource | None, *, has_unit: bool) -> Product:
+def _product(item: Resource, parent: Resource | None, unit_g: float | None) -> Product:
     return Product(
         sku="" if parent and _sku(parent) == _sku(item) else _sku(item),
         name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
         quantity=_quantity(item),
         uses_parent_stock=item.get("manage_stock") == "parent",
-        lacks_weight=not (has_unit and _weight(item)),
+        weight_g=None if unit_g is None else _grams(_weight(item) * unit_g),
         raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
     )
 
@@ -226,6 +228,10 @@ def _weight(item: Resource) -> float:
     except ValueError:
         return 0
     return weight if 0 < weight <= MAX_WEIGHT else 0
+
+
+def _grams(exact: float) -> int:
+    return ceil(round(exact, 3)) if exact <= MAX_WEIGHT else 0
 
 
 def _sku(item: Resource) -> str:

@@ -2,6 +2,10 @@
 
 import pytest
 
+from orderwright.application.shipping.address_export import address_row
+from orderwright.application.shipping.label_defaults import LabelDefaults
+from orderwright.commands import EditOrder
+from orderwright.domain.order.editing import Swap
 from tests.kit.servers.woocommerce import WEIGHT_UNIT
 from tests.kit.shop.connected import STAFF
 
@@ -48,3 +52,18 @@ def test_an_order_that_was_imported_without_weights_is_no_conflict_later(connect
     shop.sync(since=shop.start)
     assert weights(shop, order) == {"CUP": 0}
     assert shop.problems() == []
+
+
+@pytest.mark.parametrize("stock", [5, None])
+def test_the_label_of_a_swapped_product_has_its_weight_from_the_shop(connect, stock):
+    shop = connect(settings=STAFF | {"carrier_service": "manual"}, follow_stock=True)
+    shop.fake.add_product("JUG", stock=stock)
+    shop.fake.set_weight("JUG", 750)
+    shop.open(shop.values, shop.options)
+    shop.sync()
+    order = shop.order({"CUP": 2, "TEA": 1})
+    shop.execute(EditOrder, order, swap=[Swap(line=1, sku="JUG")])
+    shop.work()
+    defaults = LabelDefaults(shop.settings, shop.connector.store.weights)
+    row = address_row(shop.view(order), 1, shop.runtime.storage.key_store(), defaults)
+    assert row.weight_g == "1700"

@@ -91,6 +91,9 @@ class MemoryShops:
     def stock_rows(self, _shop, skus=None):
         return {sku: row for sku, row in self._stock.items() if skus is None or sku in skus}
 
+    def weights(self, skus):
+        return {sku: row.weight_g for sku, row in self._stock.items() if sku in skus and row.weight_g}
+
     def deductions(self, _shop, ids):
         return {key: self._deductions[key] for key in ids if key in self._deductions}
 

@@ -28,7 +28,6 @@ def test_the_stock_is_right_on_postgresql(connect):
 BUGS = {
     "after_order": lambda row, *_: row,
     "without_finished_write": lambda row, *_: row,
-    "doubt": lambda *_: "",
 }
 
 

@@ -187,7 +187,7 @@ def variant_node(variant):
             "tracked": variant.on_hand is not None,
             "requiresShipping": not variant.virtual,
             "inventoryLevel": level,
-            "measurement": {"weight": {"value": variant.grams / 1000}},
+            "measurement": {"weight": {"unit": "KILOGRAMS", "value": variant.grams / 1000}},
         },
     }
 
