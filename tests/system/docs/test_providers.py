@@ -70,7 +70,7 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
             await_that(lambda: "SHIPPING_LABEL" in run(program, "attention list --json").out, interval_s=0.2)
             assert "needs the weight; the HS code of line 1" in run(program, "attention list --json").out
             assert "WEB-2001" in run(program, MONITORING.span("orderwright alerts --once"), code=1).out
-            run(program, *LABELS.blocks("sh"))
+            run(program, LABELS.blocks("sh")[0])
             await_that(lambda: orders_with(database, "LabelPurchased"))
             await_that(lambda: program.call("parcels", "shipped", "WEB-2001").code == 0, interval_s=0.2)
             await_that(lambda: mailbox.messages)
