@@ -77,6 +77,11 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
         """Return the shipping name and any billing name."""
         return tuple(address.name for address in (self.ship_to, self.bill_to) if address)
 
+    def search_texts(self) -> tuple[str, ...]:
+        """Return the names, companies and phone number, by which staff can find the order."""
+        companies = [address.company for address in (self.ship_to, self.bill_to) if address]
+        return tuple(filter(None, (*self.names(), *companies, self.phone)))
+
 
 def require_decrypted(person: Person | Sealed) -> Person:
     if isinstance(person, Sealed):

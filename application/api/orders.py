@@ -21,8 +21,10 @@ from orderwright.application.api.order_response import Returnable, build_order
 from orderwright.application.api.scopes import Scope
 from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
 from orderwright.application.engine.loaded_order import view_of
+from orderwright.application.orders.change_contact import ChangeContact
 from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.orders.emails import OrderEmail, ResendEmail, order_emails
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.payments import commands as payment_commands
 from orderwright.application.ports.store import RecordedEvent
@@ -87,6 +89,15 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     )
 
 
+def list_emails(context: Context, *, order_id: Id) -> tuple[OrderEmail, ...]:
+    """List the customer emails of an order, oldest first."""
+    encoded = stored_id(order_id, "order_id")
+    events = context.backend.store.read_orders([encoded])
+    if not events:
+        raise NotFound(f"there is no order {order_id}")
+    return order_emails(view_of(encoded, events))
+
+
 def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[str, Order]:
     """Return the existing orders by stored ID, in the sequence of `ids`."""
     backend, keys = context.backend, None
@@ -103,7 +114,7 @@ def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) ->
         returnable = Returnable.of(view, backend.return_window, now()) if shipped_parcels(view) else None
         order = build_order(events[view.order_id], backend.tracking_url, keys, view, promise, returnable)
         if order.customer and (links := backend.customer_links()):
-            order = replace(order, status_url=links.url(view.order_id, view.placed.person.owner))
+            order = replace(order, status_url=links.url(view.order_id, view.link_holder()))
         orders[view.order_id] = order
     return orders
 
@@ -126,4 +137,9 @@ COMMANDS = (
     command_operation(payment_commands.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
     command_operation(SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
     command_operation(EditOrder, "/orders/{order_id}/edit", Scope.ORDERS),
+)
+CONTACT_OPERATIONS = (
+    command_operation(ChangeContact, "/orders/{order_id}/change-contact", Scope.ORDERS),
+    Operation("GET", "/orders/{order_id}/emails", Scope.READ, list_emails),
+    command_operation(ResendEmail, "/orders/{order_id}/resend-email", Scope.ORDERS),
 )

@@ -32,6 +32,7 @@ _TABLE = (
     ("Bundles", bundles.OPERATIONS),
     ("Stock", stock.COUNT_AND_INCOMING_COMMANDS),
     ("Stock", stock.INCOMING_QUERIES),
+    ("Orders", orders.CONTACT_OPERATIONS),
 )
 
 OPERATIONS = {operation.name: operation for _, operations in _TABLE for operation in operations}

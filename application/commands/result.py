@@ -196,7 +196,7 @@ class Effect(_Summary):
             ("risk ", self.disputed, " in an open dispute"),
             ("settle ", self.settled, ""),
             ("withdraw ", self.withdrawn, ""),
-            ("owe ", self.owed, ""),
+            ("approve a manual refund of ", self.owed, ""),
             ("charge ", self.surcharge, " to the new payment"),
         ]
         parts = [f"{units.quantity} {times} {units.sku}" for units in self.units[:SUMMARY_LINES]]

@@ -1,13 +1,13 @@
 """Signed links to the customer's order page.
 
-To get an order's URL, build the signer once and pass it the encoded order ID and `OrderPlaced.person.owner`:
+To get an order's URL, build the signer once and pass it the encoded order ID and `OrderView.link_holder()`:
 
     links = CustomerLinks.from_settings(settings)  # None unless `customer_url` is set
-    status_url = links.url(placed.order_id, placed.person.owner) if links else None
+    status_url = links.url(view.order_id, view.link_holder()) if links else None
 
 The URL is a credential: never log it, and give it only to callers who may read personal data. Omit it for an erased
-customer. An order's URL is always the same, so a retried email has the same content. The page, not the URL, decides
-when the link expires.
+customer. An order's URL changes only with its email address, so a retried email has the same content. The page, not the
+URL, decides when the link expires.
 
 The signature covers the customer's pseudonym. If a restore loses an order and the shop reuses its ID for another
 customer, the old link therefore does not open the new order.
@@ -48,7 +48,7 @@ class CustomerLinks:
         return cls(base_url=settings.customer_url.rstrip("/"), keys=keys)
 
     def url(self, order_id: str, owner: str) -> str:
-        """Return the URL for an encoded order ID and the pseudonym of the order's customer."""
+        """Return the URL for an encoded order ID and the order's `link_holder`."""
         return f"{self.base_url}/{_token(self.keys[0], order_id, owner)}"
 
     def order_id(self, token: str) -> str | None:

@@ -91,7 +91,7 @@ class CustomerOrders:
         events, keys = self.handler.store.read_orders([order_id]), self.labels.key_store
         view = view_of(order_id, events)
         placed = view.order.placed
-        if not (placed and self.links.is_for(token, order_id, placed.person.owner)):
+        if not (placed and self.links.is_for(token, order_id, view.link_holder())):
             return None
         [view] = self.products.named([view])
         person = keys.decrypt_person(placed.person) if keys.is_usable(placed.person.owner) else None

@@ -267,6 +267,8 @@ class ReleaseOrder(OrderCommand):
 class ChangeAddress(OrderCommand):
     """Send the unshipped units to another address.
 
+    A store pickup stays a pickup. Its address is used only for return labels and for the customer's page.
+
     Args:
         order_id: The shop's order ID.
         address: The new shipping address.
@@ -283,6 +285,8 @@ class ChangeAddress(OrderCommand):
         return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
 
     def notice(self, after: OrderView) -> str:
+        if after.placed.service is orders.Service.PICK_UP:
+            return "the order stays a store pickup, so nothing ships to this address; to ship it, cancel it and reorder"
         return packing_notice(after, units=())
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
@@ -323,9 +327,9 @@ def with_address(view: OrderView, address: Address, context: CommandContext) -> 
 
 
 def index_recipient(person: Sealed, address: Address, context: CommandContext) -> None:
-    """Add a new address's name to the search index. This precedes the append, so that a crash cannot omit the name."""
+    """Add a new address's name and company to the search index. This precedes the append, so a crash cannot omit them."""
     if person.owner and not context.dry_run:
-        _key_store(context).add_names({person.owner: [address.name]})
+        _key_store(context).add_names({person.owner: [address.name, address.company or ""]})
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,10 +11,13 @@ from unicodedata import normalize
 from urllib.parse import unquote
 
 from orderwright.application.files.text_files import strip_invisible
+from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.health_queries import Stall
+from orderwright.application.ports.store import EventReader
 from orderwright.application.projections import query_interface
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, decode_id, encode_id
+from orderwright.domain.personal import normalize_email
 
 MAX_MATCHES = 200
 MAX_TEXT_LENGTH = 1_000
@@ -44,6 +47,7 @@ class OrderListQuery:
     """
 
     models: query_interface.ReadModelRouter
+    store: EventReader
     keys: Callable[[], KeyStore]
     search_keys: Callable[[], KeyStore]
     stall: Callable[[], Stall | None]  # returns why stock allocation has stalled, or None if it is running
@@ -116,11 +120,27 @@ class OrderListQuery:
         return {encoded[order_id]: number for order_id, number in found.items()}
 
     def customers_by_email(self, email: str) -> list[str]:
-        """Return the pseudonyms that used this address, for `OrderFilter.customers`."""
-        return self.search_keys().owners_by_email(email)
+        """Return the pseudonyms that use this address, for `OrderFilter.customers`.
+
+        The index keeps an address after its correction, so this omits the customers whose orders no longer have it.
+        """
+        keys = self.search_keys()
+        owners = keys.owners_by_email(email)
+        if not owners:
+            return []
+        orders = self.models.on_primary().page(query_interface.OrderFilter(customers=owners), limit=PAGE)
+        had_it = set()
+        has_it = {}  # by order; the latest version of its personal data decides
+        for order_id, owner, person in order_people(self.store, keys, [order.summary.order_id for order in orders]):
+            is_same = person is not None and normalize_email(person.email) == normalize_email(email)
+            has_it[order_id] = owner if is_same else ""
+            if is_same:
+                had_it.add(owner)
+        corrected = had_it.difference(has_it.values())
+        return [owner for owner in owners if owner not in corrected]
 
     def customers_by_name(self, text: str, limit: int) -> list[str]:
-        """Return the newest pseudonyms with this name, for `OrderFilter.customers`."""
+        """Return the newest pseudonyms with this name, company or phone number, for `OrderFilter.customers`."""
         return self.search_keys().owners_by_name(text, limit)
 
     def counts(self) -> dict[str, int]:

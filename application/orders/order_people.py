@@ -5,9 +5,11 @@ from collections.abc import Iterator, Sequence
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, EventReader
 from orderwright.domain.errors import Poison
-from orderwright.domain.order import OrderPlaced, ShippingAddressChanged
+from orderwright.domain.order import ContactChanged, OrderPlaced, ShippingAddressChanged
 from orderwright.domain.personal import Person
 from orderwright.domain.streams import order_stream, require_order_id
+
+_PERSON_EVENTS = (OrderPlaced, ShippingAddressChanged, ContactChanged)
 
 
 def order_people(
@@ -19,7 +21,7 @@ def order_people(
     """
     try:
         events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})  # from the first event
-        versions = [row for row in events if isinstance(row.event, OrderPlaced | ShippingAddressChanged)]
+        versions = [row for row in events if isinstance(row.event, _PERSON_EVENTS)]
         keys.fetch({row.event.person.owner for row in versions})  # one query fills the cache
         people = [keys.decrypt_person(row.event.person) for row in versions]
     except Poison:

@@ -106,11 +106,14 @@ class KeyStore(Decryptor, Protocol):
     def owners_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that have used this email address."""
 
+    def add_email(self, owner: str, email: str) -> None:
+        """Link an email address to a pseudonym. An erased customer gets no link."""
+
     def add_names(self, names: Mapping[str, Iterable[str]]) -> None:
-        """Add names to the search index, by pseudonym. An erased customer gets none."""
+        """Add names, companies and phone numbers to the search index, by pseudonym. An erased customer gets none."""
 
     def owners_by_name(self, text: str, limit: int) -> list[str]:
-        """Return the newest pseudonyms whose names have all words of the text."""
+        """Return the newest pseudonyms that have all words of the text, those with its exact spelling first."""
 
 
 def wrap_unencrypted(person: Person) -> Sealed:

@@ -8,12 +8,12 @@ A process also leaves them if it crashes between storing a key and storing its o
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.privacy.customer_orders import OrderReader
+from orderwright.application.privacy.customer_orders import CustomerOrder, OrderReader
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import CustomerIdentity, KeyRow, normalize_email
@@ -56,7 +56,8 @@ class CustomerMatch:
     """A customer's key owners (pseudonyms) and identifiers: customer IDs, email addresses and guest order IDs.
 
     `email` is the normalized address that selected the customer. `mislinked` are the owners of keys that are linked to
-    this address although none of their orders contains it.
+    this address although none of their orders ever contained it. `other_orders` are the encoded IDs of orders that the
+    lookup came across, but that a correction of an email address has shown to be another person's.
     """
 
     owners: tuple[str, ...]
@@ -64,6 +65,7 @@ class CustomerMatch:
     customer_ids: tuple[str, ...] = ()
     email: str = ""
     mislinked: tuple[str, ...] = ()
+    other_orders: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,29 +78,35 @@ class CustomerFinder:
 
     def customer(self, customer_id: str) -> CustomerMatch:
         """Look up by the shop's customer ID. A customer who appears only in dead letters has no key."""
-        rows = self.keys.of_person(self.key_store.lookup(CustomerIdentity(customer_id=customer_id)))
-        owners = tuple(row.owner for row in rows)
-        return CustomerMatch(owners=owners, identifiers=(customer_id,), customer_ids=(customer_id,))
+        owners = tuple(self._owners_of(customer_id))
+        return self._follow_corrections(
+            CustomerMatch(owners=owners, identifiers=(customer_id,), customer_ids=(customer_id,))
+        )
 
     def email(self, address: str) -> CustomerMatch:
-        """Look up all customers and guests who ordered with this email address, or have it as their customer ID."""
+        """Look up all customers and guests whose orders have this email address, or have it as their customer ID."""
         email, linked = normalize_email(address), self.key_store.owners_by_email(address)
         orders = list(self.orders.of(linked))
-        verified = {order.owner for order in orders if normalize_email(order.person.email) == email}
-        mislinked = {order.owner for order in orders} - verified
+        own = [order for order in orders if order.email == email]
+        unverified = {order.owner for order in orders} - {order.owner for order in own}
+        mislinked = unverified - {order.owner for order in orders if email in order.emails}
         named = list(self._owners_named(email))
         # A key without orders comes from a rejected order, which does not prove whose customer ID it contains.
-        names = self.key_store.customer_ids([*verified, *named])
+        names = self.key_store.customer_ids(
+            [*(order.owner for order in own if not order.has_wrong_customer_id), *named]
+        )
         customer_ids = tuple(sorted({name for owner, name in names.items() if name != owner}))
-        owners = [owner for owner in linked if owner not in mislinked]
-        owners += [*named, *(owner for name in customer_ids for owner in self.customer(name).owners)]
-        return CustomerMatch(
+        owners = [owner for owner in linked if owner not in unverified]
+        owners += [*named, *(owner for name in customer_ids for owner in self._owners_of(name))]
+        match = CustomerMatch(
             owners=tuple(dict.fromkeys(owners)),
             identifiers=(address, *customer_ids),
             customer_ids=customer_ids,
             email=email,
             mislinked=tuple(sorted(mislinked.difference(owners))),
+            other_orders=frozenset(o.order_id for o in orders if email in o.emails and o.owner not in owners),
         )
+        return self._follow_corrections(match)
 
     def guest(self, order_id: str) -> CustomerMatch:
         """Look up the guest who placed this order."""
@@ -108,11 +116,42 @@ class CustomerFinder:
         owner = events[0].event.customer
         name = self.key_store.customer_ids([owner]).get(owner, owner)
         if name != owner and self.key_store.key(owner):
+            if any(order.order_id == order_id and order.has_wrong_customer_id for order in self.orders.of([owner])):
+                raise CommandRefused(
+                    f"the customer ID of order {decode_id(order_id)} is an email address that was corrected; identify "
+                    "the customer by the order's current email address"
+                )
             raise CommandRefused(
                 f"order {decode_id(order_id)} is not a guest order; identify the customer by the customer ID {name!r}, "
                 "not by the order ID"
             )
         return CustomerMatch(owners=(owner,), identifiers=(decode_id(order_id),))
+
+    def _owners_of(self, customer_id: str) -> list[str]:
+        rows = self.keys.of_person(self.key_store.lookup(CustomerIdentity(customer_id=customer_id)))
+        return [row.owner for row in rows]
+
+    def _follow_corrections(self, match: CustomerMatch) -> CustomerMatch:
+        """Assign each order whose customer ID is a corrected email address to the owner of its current address.
+
+        Such an order keeps the key of that customer ID, which may also encrypt the orders of another person.
+        """
+        addresses = {normalize_email(name) for name in match.identifiers if "@" in name}
+        if not addresses:
+            return match
+        linked = [owner for address in sorted(addresses) for owner in self.key_store.owners_by_email(address)]
+        orders = list(self.orders.of({*match.owners, *linked}))
+        affected = {order.owner for order in orders if order.has_wrong_customer_id}
+
+        def is_own(order: CustomerOrder) -> bool:
+            if order.has_wrong_customer_id:
+                return order.email in addresses
+            return order.person.customer_id in match.customer_ids
+
+        owners = [owner for owner in match.owners if owner not in affected]
+        owners += [order.owner for order in orders if order.owner in affected and is_own(order)]
+        others = {order.order_id for order in orders if order.owner in affected and not is_own(order)}
+        return replace(match, owners=tuple(dict.fromkeys(owners)), other_orders=match.other_orders | others)
 
     def _owners_named(self, email: str) -> Iterator[str]:
         """Scan all keys, because the index of customer IDs is case-sensitive and email addresses are not."""
@@ -203,7 +242,7 @@ class EmailLinks:
         first_orders: dict[str, str] = {}
         for order in self.orders.of(links):
             first_orders.setdefault(order.owner, order.order_id)
-            unsupported[order.owner].discard(self.orders.key_store.email_hash(order.person.email))
+            unsupported[order.owner].difference_update(map(self.orders.key_store.email_hash, order.emails))
         for owner, emails in unsupported.items():
             if emails or owner not in first_orders:
                 yield StaleLink(owner=owner, order_id=first_orders.get(owner, ""), emails=tuple(emails))

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import read_histories, read_originals
 from orderwright.application.engine.loaded_order import view_of
@@ -13,8 +15,8 @@ from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
-from orderwright.domain.personal import Person
+from orderwright.domain.order import ContactChanged, OrderPlaced
+from orderwright.domain.personal import Person, normalize_email
 from orderwright.domain.process import Policy, react
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -37,12 +39,36 @@ class OrderIndex(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CustomerOrder:
-    """An order and its personal data as submitted. `owner` is empty if the data is not encrypted."""
+    """An order and its personal data as submitted. `owner` is empty if the data is not encrypted.
+
+    `corrections` holds the personal data after each change of the email address or phone number.
+    """
 
     order_id: str
     owner: str
     placed_at: datetime
     person: Person
+    corrections: tuple[Person, ...] = ()
+
+    @property
+    def corrected(self) -> Person:
+        """The personal data as submitted, but with the current email address."""
+        return replace(self.person, email=self.corrections[-1].email) if self.corrections else self.person
+
+    @property
+    def email(self) -> str:
+        """The current email address, normalized."""
+        return normalize_email(self.corrected.email)
+
+    @property
+    def emails(self) -> set[str]:
+        """Every email address that the order has had, normalized."""
+        return {normalize_email(person.email) for person in (self.person, *self.corrections)} - {""}
+
+    @property
+    def has_wrong_customer_id(self) -> bool:
+        """Whether the customer ID is an email address that staff have corrected, and so may be another person's."""
+        return normalize_email(self.person.customer_id) in self.emails - {self.email}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,7 +110,7 @@ class OrderReader:
                 )
 
     def index_names(self, order_ids: Sequence[str], on_progress: Callable[[int, int], object] = lambda *_: None) -> int:
-        """Index every name that these orders have had. Return the number of orders that are encrypted and readable."""
+        """Index the names, companies and phone numbers that these orders have had. Count the readable orders."""
         indexed = 0
         for number, batch in enumerate(batches(order_ids, BATCH_SIZE)):
             on_progress(number * BATCH_SIZE, len(order_ids))
@@ -92,7 +118,7 @@ class OrderReader:
             readable = set()
             for order_id, owner, person in order_people(self.store, self.key_store, batch):
                 if owner and person:
-                    names[owner] += person.names()
+                    names[owner] += person.search_texts()
                     readable.add(order_id)
             self.key_store.add_names(names)
             indexed += len(readable)
@@ -102,12 +128,23 @@ class OrderReader:
         for batch in batches(order_ids, BATCH_SIZE):
             events = self.store.read({order_stream(order_id): 0 for order_id in batch})
             placed = {row.event.order_id: row.event for row in events if isinstance(row.event, OrderPlaced)}
+            corrections = defaultdict[str, list[ContactChanged]](list)
+            for row in events:
+                if isinstance(row.event, ContactChanged):
+                    corrections[row.stream].append(row.event)
             keys = self.key_store.fetch({order.person.owner for order in placed.values()})
             for order in (placed[order_id] for order_id in batch):
                 owner = order.person.owner
                 key = keys[owner] if owner else self.key_store
                 if key and (person := key.decrypt_person(order.person)):
-                    yield CustomerOrder(order_id=order.order_id, owner=owner, placed_at=order.placed_at, person=person)
+                    later = [key.decrypt_person(event.person) for event in corrections[order_stream(order.order_id)]]
+                    yield CustomerOrder(
+                        order_id=order.order_id,
+                        owner=owner,
+                        placed_at=order.placed_at,
+                        person=person,
+                        corrections=tuple(filter(None, later)),
+                    )
 
 
 def obligations(view: OrderView) -> Iterator[str]:

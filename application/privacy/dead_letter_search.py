@@ -19,6 +19,7 @@ from orderwright.application.privacy.customer_keys import CustomerMatch
 from orderwright.application.submission.encoding import as_utf8
 from orderwright.application.submission.normalization import one_line
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.personal import Person, normalize_email
 
 BATCH_SIZE = 10
@@ -136,6 +137,8 @@ def parts_of(record: DeadLetterRecord) -> list[Part]:
 
 
 def _belongs_to(part: Part, customer: CustomerMatch, people: Mapping[str, Person]) -> bool:
+    if encode_id(part.order_id) in customer.other_orders:
+        return False
     if part.customer_id in customer.customer_ids:
         return True
     if customer.email and customer.email in {part.email, normalize_email(part.customer_id)}:

@@ -127,7 +127,7 @@ class LegacyDataEncryptor:
         person = self.key_store.decrypt_person(placed.person)
         assert person is not None  # noqa: S101 - plaintext cannot have been erased
         return CustomerIdentity(
-            customer_id=person.customer_id, order_id=placed.order_id, email=person.email, names=person.names()
+            customer_id=person.customer_id, order_id=placed.order_id, email=person.email, names=person.search_texts()
         )
 
     def _owners(self, page: Sequence[Any]) -> dict[str, str]:

@@ -24,7 +24,7 @@ from orderwright.application.privacy import dead_letter_search
 from orderwright.application.privacy.customer_keys import CustomerMatch, EmailLinks, Keys
 from orderwright.application.privacy.customer_orders import OrderReader
 from orderwright.application.privacy.dead_letter_search import MessageMatch
-from orderwright.application.privacy.erasure_log import Erasure, ErasureLog, order_fingerprint
+from orderwright.application.privacy.erasure_log import Erasure, ErasureLog, order_fingerprint, order_fingerprints
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -126,15 +126,21 @@ class Eraser:
         orders = list(self.orders.of(customer.owners))
         if not all(order.owner for order in orders):
             raise CommandRefused("the order is not encrypted yet; run `orderwright customers encrypt` first")
+        if shared := [decode_id(order.order_id) for order in orders if order.order_id in customer.other_orders]:
+            raise CommandRefused(
+                "the customer's key also encrypts orders that may be another person's, because an email address that "
+                f"serves as the customer ID was corrected: {summarize(shared)}; to erase them too, first give them "
+                "this customer's email address with `orderwright orders change ORDER --email`"
+            )
         activity = self.orders.activity(order.order_id for order in orders)
         if blockers := [reason for order in activity for reason in order.blockers]:
             raise CommandRefused(f"the customer's personal data cannot be erased yet: {summarize(blockers)}")
-        people = {decode_id(order.order_id): order.person for order in orders}
+        people = {decode_id(order.order_id): order.corrected for order in orders}
         found = dead_letter_search.find_messages(self.dead_letters, customer, people, confirmed)
         entry = Erasure(
             owners=customer.owners,
             identifiers=customer.identifiers,
-            orders=tuple(map(order_fingerprint, orders)),
+            orders=tuple(fingerprint for order in orders for fingerprint in order_fingerprints(order)),
             messages=tuple(digest for match in found.matches for digest in match.digests),
             mislinked=customer.mislinked,
         )

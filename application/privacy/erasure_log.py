@@ -12,7 +12,7 @@ import json
 import os
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 from hashlib import blake2b, sha256
@@ -64,6 +64,11 @@ def order_fingerprint(order: CustomerOrder) -> str:
     person = order.person
     who = person.customer_id or normalize_email(person.email) or f"{person.ship_to.name} {person.ship_to.street}"
     return sha256(f"{order.order_id} {who}".encode()).hexdigest()
+
+
+def order_fingerprints(order: CustomerOrder) -> list[str]:
+    """Also identify a resubmission with the corrected email address."""
+    return list(dict.fromkeys(map(order_fingerprint, (order, replace(order, person=order.corrected)))))
 
 
 class ErasureLog:

@@ -36,11 +36,13 @@ class Export:
 
         `confirmed` lists the possible matches to include. Erased values are marked as such.
         """
-        people = {decode_id(order.order_id): order.person for order in self.orders.of(customer.owners)}
+        order_ids = [name for name in self.orders.index.of(customer.owners) if name not in customer.other_orders]
+        orders = [order for order in self.orders.of(customer.owners) if order.order_id not in customer.other_orders]
+        people = {decode_id(order.order_id): order.corrected for order in orders}
         found = find_messages(self.dead_letters, customer, people, confirmed)
         document = {
             "known_as": list(customer.identifiers),
-            "orders": [self._order(order_id) for order_id in self.orders.index.of(customer.owners)],
+            "orders": [self._order(order_id) for order_id in order_ids],
             "messages_that_were_never_orders": [self._message(match) for match in found.matches],
         }
         return document, found.possible

@@ -34,7 +34,7 @@ ROUTINE_EVENTS = frozenset(
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
         *(parcels.ParcelPrinted, parcels.PrintoutsDiscarded),
-        *(orders.StockReserved, ParcelReported, CommentAdded),
+        *(orders.StockReserved, orders.ContactChanged, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

@@ -1,13 +1,15 @@
-"""Validate changes to an existing order (address, payment token, texts, notes) by the same rules as new orders."""
+"""Validate changes to an existing order (address, contact, payment token, texts) by the same rules as new orders."""
+
+from typing import Literal
 
 import orjson
-from pydantic import TypeAdapter, ValidationError
+from pydantic import Field, TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
 from orderwright.application.submission.encoding import as_utf8
 from orderwright.application.submission.normalization import normalize_order, one_line
 from orderwright.application.submission.refusal import FieldError, Refusal, unreadable
-from orderwright.application.submission.schema import Label, Note, Part, Payment, ShipTo, Text
+from orderwright.application.submission.schema import MAX_PHONE_LENGTH, Email, Label, Note, Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, refusal_of
 from orderwright.domain.values import Address
@@ -20,6 +22,8 @@ _NOTE = TypeAdapter(Note)
 class _Change(Part):
     ship_to: ShipTo | None = None
     payment: Payment | None = None
+    email: Email | None = None
+    phone: Text | None = Field(default=None, max_length=MAX_PHONE_LENGTH)
 
 
 def parse_ship_to(raw: bytes) -> Address:
@@ -36,6 +40,14 @@ def parse_ship_to(raw: bytes) -> Address:
         if contains_card_data(text):
             raise Refusal([FieldError(field=f"ship_to.{name}", reason=CARD_DATA)])
     return to_address(address)
+
+
+def parse_contact(text: str, field: Literal["email", "phone"]) -> str:
+    """Return an email address or phone number, which may be empty. Raise `Refusal` if it is invalid."""
+    value: str = getattr(_validate({field: text.strip() or None}), field) or ""
+    if contains_card_data(value):
+        raise Refusal([FieldError(field=field, reason=CARD_DATA)])
+    return value
 
 
 def parse_token(text: str) -> str:

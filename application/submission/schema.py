@@ -30,6 +30,7 @@ _FORBIDDEN = (
 )
 TEXT_PATTERN = rf"^[^{_FORBIDDEN}]*[^\s{_FORBIDDEN}][^{_FORBIDDEN}]*$"
 LABEL_PATTERN = rf"^[^@{_FORBIDDEN}]*[^@\s{_FORBIDDEN}][^@{_FORBIDDEN}]*$"
+MAX_PHONE_LENGTH = 50
 EMAIL_PATTERN = rf"^[^@\s{_FORBIDDEN}]+@[^@\s{_FORBIDDEN}]+$"
 LANGUAGE_PATTERN = r"^[A-Za-z]{2,3}([-_][A-Za-z0-9]{1,8}){0,4}$"
 TIMESTAMP_PATTERN = r"^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d(:\d\d([.,]\d{1,9})?)? ?([Zz]|[+-]\d\d:?\d\d))?$"
@@ -219,7 +220,7 @@ class OrderSubmission(Part):
     )
     note: Note | None = Field(default=None, description="Single-line order note.", examples=["Leave at the door"])
     email: Email | None = Field(default=None, examples=["ada@example.com"])
-    phone: Text | None = Field(default=None, max_length=50, examples=["+44 20 7946 0018"])
+    phone: Text | None = Field(default=None, max_length=MAX_PHONE_LENGTH, examples=["+44 20 7946 0018"])
     bill_to: ShipTo | None = Field(default=None, description="Billing address, if different from `ship_to`.")
     language: Language | None = Field(
         default=None, description="BCP 47 language tag for customer emails.", examples=["pt-BR"]

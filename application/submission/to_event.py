@@ -77,12 +77,14 @@ def canonical_number(number: str) -> str:
 
 
 def customer_identity(order: OrderSubmission) -> CustomerIdentity:
-    """Return the identity that selects the order's encryption key."""
+    """Return the identity that selects the order's encryption key, with the texts of `Person.search_texts`."""
+    addresses = [address for address in (order.ship_to, order.bill_to) if address]
+    texts = [*[address.name for address in addresses], *[address.company for address in addresses], order.phone]
     return CustomerIdentity(
         customer_id=order.customer_id or "",
         order_id=id_encoding.encode_id(order.order_id),
         email=order.email or "",
-        names=tuple([address.name for address in (order.ship_to, order.bill_to) if address]),
+        names=tuple(filter(None, texts)),
     )
 
 

@@ -24,6 +24,7 @@ from orderwright.domain.order.events import Backorder as Backorder
 from orderwright.domain.order.events import CancellationRefused as CancellationRefused
 from orderwright.domain.order.events import CancellationRequested as CancellationRequested
 from orderwright.domain.order.events import CancelReason as CancelReason
+from orderwright.domain.order.events import ContactChanged as ContactChanged
 from orderwright.domain.order.events import EditRefused as EditRefused
 from orderwright.domain.order.events import EditRequested as EditRequested
 from orderwright.domain.order.events import Fee as Fee

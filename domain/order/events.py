@@ -19,6 +19,7 @@ from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
+ContactField = Literal["email", "phone"]
 EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "out_of_stock", "lost"]
 HOLD_RULE_ACTOR = "hold_rule"
 
@@ -491,6 +492,26 @@ class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
         return f"shipping address changed, country {self.country}"
 
 
+class ContactChanged(TimelineEvent, frozen=True, kw_only=True):
+    """The email address or phone number was corrected. A new email address revokes the link to the customer's page.
+
+    `person` replaces all personal data of the order. `changed` names the fields that differ.
+    """
+
+    person: Sealed
+    changed: tuple[ContactField, ...]
+    by: str
+    note: Note
+    at: datetime
+
+    def description(self) -> str:
+        """Name the changed fields in words."""
+        return " and ".join({"email": "email address", "phone": "phone number"}[name] for name in self.changed)
+
+    def _summary(self) -> str:
+        return f"{self.description()} changed"
+
+
 class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """Units were removed from a parcel. They will be allocated to another parcel or backordered.
 
@@ -569,6 +590,7 @@ OrderEvent = (
     | PaymentTokenChanged
     | PaidElsewhere
     | ShippingAddressChanged
+    | ContactChanged
     | AssignmentReduced
     | AssignmentExtended
     | OrderClosed

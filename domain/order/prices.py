@@ -12,8 +12,9 @@ from msgspec import Struct
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import Fee, OrderPlaced
+from orderwright.domain.personal import Sealed
 from orderwright.domain.text import Part
-from orderwright.domain.values import Money, Units, by_line, subtract_units
+from orderwright.domain.values import Address, Money, Units, by_line, subtract_units
 
 
 class PricedItem(Struct, frozen=True, kw_only=True):
@@ -68,6 +69,10 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     outside_refund: Money | None = None  # the part of a refund that the shop pays outside the gateway
     refunds_difference: bool = False  # the customer has paid more than the total after a cancellation or an edit
     approval: Literal["", "may_wait", "is_unsent"] = ""
+    latest_person: Sealed | None = None  # the worker takes the current email address, phone and `ship_to` from it
+    link_holder: str = ""  # see `OrderView.link_holder`
+    shows_address: bool = False
+    ship_to: Address | None = None  # set by the worker if `shows_address` is true
     fact_parts: tuple[tuple[str, tuple[Part, ...]], ...] = ()  # the `Text.parts` of the facts that list lines
 
 

@@ -55,7 +55,7 @@ class Order(Struct, frozen=True, kw_only=True):
 
     # Changes of the address and the payment method
     address: int = 0  # the number of address changes
-    former_people: tuple[Sealed, ...] = ()  # the personal data before each change
+    former_people: tuple[Sealed, ...] = ()  # the personal data before each address change
     payment_token: str = ""  # empty until the original token is replaced
     former_tokens: tuple[str, ...] = ()
     has_late_payment: bool = False  # `PaidElsewhere` has added to `placed.settled`, possibly after a capture
@@ -91,6 +91,9 @@ class Order(Struct, frozen=True, kw_only=True):
     editing: events.EditRequested | None = None  # the pending edit
     edited_out: tuple[Units, ...] = ()  # the part of `cancelled` that edits removed
     awaits_added_units: bool = False  # the parcels wait for the allocation that may put an edit's units in them
+
+    # Corrections of the contact details
+    email_changes: tuple[datetime, ...] = ()  # the time of each change of the email address
 
     @property
     def changes(self) -> int:
@@ -197,6 +200,8 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
             return _apply_paid_elsewhere(order, event)
         case events.ShippingAddressChanged():
             return _apply_address_change(order, event)
+        case events.ContactChanged():
+            return _apply_contact_change(order, event)
         case events.AssignmentReduced():
             kept = _reduce_assignments(order.assignments, event)
             if event.excludes:
@@ -394,3 +399,10 @@ def _apply_address_change(order: Order, event: events.ShippingAddressChanged) ->
         address=order.address + 1,
         risk=None,  # the new address needs its own assessment
     )
+
+
+def _apply_contact_change(order: Order, event: events.ContactChanged) -> Order:
+    if order.placed is None:
+        return order
+    email_changes = (*order.email_changes, event.at) if "email" in event.changed else order.email_changes
+    return replace(order, placed=replace(order.placed, person=event.person), email_changes=email_changes)

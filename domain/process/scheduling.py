@@ -466,7 +466,15 @@ def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    """Yield a job for each customer email that is still to be sent. `emails` holds each job's part and ordinal."""
+    """Yield a job for each customer email that is still to be sent."""
+    for part, ordinal in applicable_emails(view):
+        key = (Step.NOTIFY, part, ordinal)
+        if key not in view.process.done and key not in view.process.failed:
+            yield _job(view, *key)
+
+
+def applicable_emails(view: OrderView) -> list[tuple[int, int]]:
+    """Return the part and ordinal of each customer email that applies to the order now, whether it is sent or not."""
     parcels = view.fulfillments.items()
     emails = [
         (number, Template.SHIPPED)
@@ -494,10 +502,11 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     for edit in view.order.edits:
         if edit.request.notify and edit.status == "applied":
             emails.append((0, ordinals.email_ordinal(Template.EDITED, edit.request.number)))
-    for part, ordinal in _without_shop_emails(view, emails):
-        key = (Step.NOTIFY, part, ordinal)
-        if key not in view.process.done and key not in view.process.failed:
-            yield _job(view, *key)
+    emails = _without_shop_emails(view, emails)
+    for number, resend in enumerate(view.process.resends, start=1):
+        if (resend.part, resend.ordinal) in emails:
+            emails.append((resend.part, ordinals.email_ordinal(Template.RESENT, number)))
+    return emails
 
 
 def _ready_email(view: OrderView, parcel: Fulfillment) -> int:

@@ -116,6 +116,7 @@ class Queries:
 
         return OrderListQuery(
             models=self._storage.read_models(),
+            store=self.event_log,
             keys=self._storage.display_key_store,
             search_keys=self._storage.key_store,
             stall=self._stall,

@@ -144,7 +144,7 @@ def release(
 
 
 @command(app, "change", options=WRITE_OPTIONS)
-def change(
+def change(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
@@ -159,26 +159,45 @@ def change(
         Path | None,
         typer.Option(help="file with the new payment token from the payment gateway; pass - to read standard input"),
     ] = None,
-    note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
+    email: Annotated[str | None, typer.Option(help="the corrected email address; pass '' to remove it")] = None,
+    phone: Annotated[str | None, typer.Option(help="the corrected phone number; pass '' to remove it")] = None,
+    note: Annotated[str, typer.Option(help="an explanation of the new address, email address or phone number")] = "",
 ) -> int:
-    """Change the shipping address of unshipped units, or the payment method.
+    """Change the shipping address of unshipped units, the payment method, or the email address and phone number.
 
     After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced. The stock
-    stays allocated.
+    stays allocated. A store pickup stays a pickup. A new email address revokes the link to the customer's page.
     """
+    from orderwright.application.orders.change_contact import ChangeContact
     from orderwright.application.orders.commands import ChangeAddress
     from orderwright.application.payments.commands import ChangePaymentToken
     from orderwright.application.submission import parse_ship_to
 
-    if (ship_to is None) == (payment_token_file is None):
-        raise Usage("specify either --ship-to or --payment-token-file")
+    changes_contact = email is not None or phone is not None
+    if [ship_to is not None, payment_token_file is not None, changes_contact].count(True) != 1:
+        raise Usage("specify either --ship-to or --payment-token-file, or else --email, --phone or both")
+    if changes_contact:
+        return execute(cli, ChangeContact(checked_id(order_id), email=email, phone=phone, note=parse_note(note)))
     if ship_to is not None:
         request = ChangeAddress(checked_id(order_id), address=parse_ship_to(read_input(ship_to)), note=parse_note(note))
         return execute(cli, request)
     if note:
-        raise Usage("--note requires --ship-to")
+        raise Usage("--note requires --ship-to, --email or --phone")
     token = decode_text(read_input(payment_token_file))
     return execute(cli, ChangePaymentToken(checked_id(order_id), token=token))
+
+
+@command(app, "resend", options=WRITE_OPTIONS)
+def resend(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    number: Annotated[int, typer.Argument(metavar="EMAIL", help="email number, as shown by `orders emails`", min=1)],
+) -> int:
+    """Send an email to the customer again, to the order's current email address."""
+    from orderwright.application.orders.emails import ResendEmail
+
+    return execute(cli, ResendEmail(checked_id(order_id), number=number))
 
 
 @command(app, "collect", options=WRITE_OPTIONS)

@@ -1,4 +1,4 @@
-"""`orderwright orders list|show|timeline`: the read-only commands that inspect orders."""
+"""`orderwright orders list|show|timeline|emails`: the read-only commands that inspect orders."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
@@ -309,6 +309,17 @@ def _with_local_times(cli: Cli, row: dict[str, Any]) -> dict[str, Any]:
 
 def _note_row(event: dict[str, Any]) -> dict[str, Any]:
     return {"at": event["at"], "type": event["type"], "by": event["data"].get("by"), "note": event["data"]["note"]}
+
+
+@command(app, "emails", data=True)
+def emails(cli: Cli, *, order_id: OrderId) -> None:
+    """List the emails to an order's customer, oldest first. `orders resend` sends one again."""
+    from orderwright.application.orders.emails import order_emails
+
+    with cli.runtime() as runtime:
+        view = runtime.queries.order_detail.get(parse_id(order_id, "ORDER")).view
+    columns = ("number", "description", "status", "reason", "at", "to_former_address")
+    cli.rows(map(structs.asdict, order_emails(view)), columns, empty="the order has no emails")
 
 
 @command(app, "timeline", data=True)

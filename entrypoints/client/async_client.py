@@ -77,6 +77,7 @@ class AsyncClient:
     submit_many = _derive(Client.submit_many)
     get_order = _derive(Client.get_order)
     list_orders = _derive(Client.list_orders)
+    list_emails = _derive(Client.list_emails)
     list_returns = _derive(Client.list_returns)
     get_stock = _derive(Client.get_stock)
     list_incoming_stock = _derive(Client.list_incoming_stock)

@@ -24,6 +24,7 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused, to_refusal
+from orderwright.application.orders.emails import OrderEmail
 from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.application.shipping.batch_types import PrintBatch
@@ -247,6 +248,22 @@ class Client:
             limit=limit,
             cursor=cursor,
         )
+
+    def list_emails(self, order_id: str) -> tuple[OrderEmail, ...]:
+        """List the customer emails of an order. The command `ResendEmail` sends one again.
+
+        Args:
+            order_id: The shop's order ID.
+
+        Returns:
+            The finished emails, oldest first, and then those that are queued or have failed.
+
+        Raises:
+            NotFound: There is no such order.
+        """
+        from orderwright.application.api import orders
+
+        return self._call(orders.list_emails, order_id=order_id)
 
     def list_returns(
         self, *, status: ReturnStatus | ReturnStatusName | None = None, limit: int = 50, cursor: str | None = None

@@ -105,7 +105,7 @@ class DecryptingGateway:
             return self._call_after_erasure(request, before_acting)
         request = replace(request, person=person)
         if isinstance(request, NotifyCustomer):
-            request = self._with_label_and_link(request, encrypted.owner)
+            request = self._with_label_and_link(self._with_latest_contact(request), encrypted.owner)
         if isinstance(request, BuyLabel):
             return self._buy_label(request, encrypted.owner, before_acting, inquire_first=inquire_first, act=act)
         send = partial(self._gateway.call, inquire_first=inquire_first, act=act, before_acting=before_acting)
@@ -142,9 +142,20 @@ class DecryptingGateway:
             return label
         return LabelWithoutFile(**asdict(label))
 
+    def _with_latest_contact(self, request: NotifyCustomer) -> NotifyCustomer:
+        """Address the email to the current email address. It still greets the person who ordered."""
+        details = request.details
+        latest = details.latest_person and self._decrypt(details.latest_person)
+        if latest is None:
+            return request
+        person = replace(require_decrypted(request.person), email=latest.email, phone=latest.phone)
+        ship_to = latest.ship_to if details.shows_address else None
+        return replace(request, person=person, details=replace(details, ship_to=ship_to))
+
     def _with_label_and_link(self, request: NotifyCustomer, owner: str) -> NotifyCustomer:
         label = run_blocking(lambda: self._read_label(request.label_key)) if request.label_key else request.label
-        link = [("status_url", self._links.url(request.order_id, owner))] if self._links else []
+        holder = request.details.link_holder or owner
+        link = [("status_url", self._links.url(request.order_id, holder))] if self._links else []
         return replace(request, label=label, facts=(*request.facts, *link))
 
     def _call_after_erasure(self, request: Request, before_acting: Callable[[], object]) -> Answer:
@@ -277,7 +288,8 @@ def _key_store_errors() -> Iterator[None]:
 def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustomer) -> Answer:
     """Send the email under a key of its link if the service already sent other content under the usual key.
 
-    The link changes if an order is resubmitted after a restore, and the earlier link then no longer opens the order.
+    The link changes if staff correct the email address, or if an order is resubmitted after a restore. The earlier link
+    then no longer opens the order.
     """
     try:
         return send(request)

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.encryption import ERASED
-from orderwright.domain.name_terms import index_terms, search_terms
+from orderwright.domain.name_terms import index_terms, search_terms, spellings
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
@@ -133,14 +133,22 @@ class EnvelopeKeyStore:
         """Return the key owners associated with an email address."""
         return self._table.by_email(self.email_hash(email))
 
+    def add_email(self, owner: str, email: str) -> None:
+        """Link an email address to a key."""
+        self._table.add_emails({owner: self.email_hash(email)})
+
     def add_names(self, names: Mapping[str, Iterable[str]]) -> None:
         """Add names to the search index, by owner."""
         self._table.add_names({owner: self._name_hashes(texts) for owner, texts in names.items()})
 
     def owners_by_name(self, text: str, limit: int) -> list[str]:
-        """Return the newest key owners whose names have all words of the text."""
-        split, joined = ([self._term_hash(term) for term in terms] for terms in search_terms(text))
-        return self._table.by_name(split, joined, limit) if split else []
+        """Return the newest key owners that have all words of the text, those with its exact spelling first."""
+        owners: dict[str, None] = {}
+        for spelling in spellings(text):
+            split, joined = ([self._term_hash(term) for term in terms] for terms in search_terms(spelling))
+            if split and len(owners) < limit:
+                owners |= dict.fromkeys(self._table.by_name(split, joined, limit))
+        return list(owners)[:limit]
 
     def _current_cache(self) -> "_KeyCache":
         """Refresh the cache shortly before it expires. Other callers use the old cache until then."""

@@ -16,11 +16,13 @@ from orderwright.application.commands.result import StockChange as StockChange
 from orderwright.application.custom_steps.commands import CompleteStep as CompleteStep
 from orderwright.application.custom_steps.commands import RetryStep as RetryStep
 from orderwright.application.custom_steps.commands import SkipStep as SkipStep
+from orderwright.application.orders.change_contact import ChangeContact as ChangeContact
 from orderwright.application.orders.commands import CancelOrder as CancelOrder
 from orderwright.application.orders.commands import ChangeAddress as ChangeAddress
 from orderwright.application.orders.commands import HoldOrder as HoldOrder
 from orderwright.application.orders.commands import ReleaseOrder as ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder as EditOrder
+from orderwright.application.orders.emails import ResendEmail as ResendEmail
 from orderwright.application.orders.flag_shop_change import FlagShopChange as FlagShopChange
 from orderwright.application.payments.commands import ChangePaymentToken as ChangePaymentToken
 from orderwright.application.payments.commands import Collection as Collection

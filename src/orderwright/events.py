@@ -67,6 +67,7 @@ from orderwright.domain.order.events import Backorder as Backorder
 from orderwright.domain.order.events import CancellationRefused as CancellationRefused
 from orderwright.domain.order.events import CancellationRequested as CancellationRequested
 from orderwright.domain.order.events import CancelReason as CancelReason
+from orderwright.domain.order.events import ContactChanged as ContactChanged
 from orderwright.domain.order.events import EditRefused as EditRefused
 from orderwright.domain.order.events import EditRequested as EditRequested
 from orderwright.domain.order.events import Fee as Fee
@@ -127,6 +128,7 @@ from orderwright.domain.personal import Sealed as Sealed
 from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
 from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
+from orderwright.domain.process.core.events import EmailResendRequested as EmailResendRequested
 from orderwright.domain.process.core.events import MoneyOwedSettled as MoneyOwedSettled
 from orderwright.domain.process.core.events import OutsideRefundApproved as OutsideRefundApproved
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked

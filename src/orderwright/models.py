@@ -19,6 +19,7 @@ from orderwright.application.bundles.models import Bundle as Bundle
 from orderwright.application.bundles.models import BundleChange as BundleChange
 from orderwright.application.bundles.models import BundleComponent as BundleComponent
 from orderwright.application.custom_steps.queries import OrderStep as OrderStep
+from orderwright.application.orders.emails import OrderEmail as OrderEmail
 from orderwright.application.projections.order_stages import FulfillmentStatus as FulfillmentStatus
 from orderwright.application.projections.order_stages import OrderStatus as OrderStatus
 from orderwright.application.projections.order_stages import PaymentStatus as PaymentStatus

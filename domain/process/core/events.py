@@ -137,6 +137,18 @@ class ServiceMessageReceived(TimelineEvent, frozen=True, kw_only=True):
         return f"message in the response to {_format_job(self)}"
 
 
+class EmailResendRequested(TimelineEvent, frozen=True, kw_only=True):
+    """Staff asked to send the email of the `notify` job with this `part` and `ordinal` again."""
+
+    part: int
+    ordinal: int
+    by: str
+    at: datetime
+
+    def _summary(self) -> str:
+        return "customer email queued again"
+
+
 class DelayEmailPrepared(TimelineEvent, frozen=True, kw_only=True):
     """The worker is about to send the delay email. Every attempt states these backordered `units` and this date."""
 
@@ -293,6 +305,7 @@ ProcessEvent = (
     StepEvent
     | ServiceMessageReceived
     | DelayEmailPrepared
+    | EmailResendRequested
     | AttentionDismissed
     | CommentAdded
     | OutsideRefundApproved

@@ -22,6 +22,7 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.core import events as process_events
 from orderwright.domain.process.core import shop_connection as shops
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.returns import Returns
 from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream, stock_stream
 from orderwright.domain.values import Money
@@ -60,7 +61,8 @@ class Process(Struct, frozen=True, kw_only=True):
     failed: Mapping[LocalJobKey, str] = field(default_factory=dict)  # the dead-lettered jobs, with their errors
     discarded: frozenset[LocalJobKey] = frozenset()  # those of `failed` that an operator has discarded
     messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)  # the latest free text from each job's service
-    rejected_emails: tuple[str, ...] = ()  # their error codes
+    emails: tuple[process_events.StepSucceeded, ...] = ()  # the result of each email, whether it was sent or not
+    resends: tuple[process_events.EmailResendRequested, ...] = ()
     dismissed: frozenset[str] = frozenset()  # the keys of dismissed needs-attention items
     shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
     outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()  # refunds that the gateway cannot pay
@@ -71,6 +73,11 @@ class Process(Struct, frozen=True, kw_only=True):
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
+
+    def original_email(self, ordinal: int) -> int:
+        """Return the ordinal that selects the content of a `notify` job. It differs if the job resends an email."""
+        template, number, _ = parse_email(ordinal)
+        return self.resends[number - 1].ordinal if template == Template.RESENT else ordinal
 
 
 class OrderView(Struct, frozen=True, kw_only=True):
@@ -107,6 +114,15 @@ class OrderView(Struct, frozen=True, kw_only=True):
     def shop_number(self) -> str:
         """Return the number by which a connected shop and its customer know the order, or "" if that is its ID."""
         return self.process.shop.last_read.number if self.process.shop.last_read else ""
+
+    def link_holder(self) -> str:
+        """Return what the link to the customer's page is signed for: the pseudonym, and the latest email correction.
+
+        The time tells a correction apart from one that a database restore has lost.
+        """
+        owner = self.placed.person.owner
+        changes = self.order.email_changes
+        return f"{owner}:{len(changes)}:{changes[-1].timestamp():.0f}" if changes else owner
 
     def paid_order_id(self) -> str:
         """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
@@ -195,10 +211,12 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             raise ValueError(f"{stream} is not a stream of an order")
 
 
-def evolve_process(process: Process, event: process_events.ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
+def evolve_process(process: Process, event: process_events.ProcessEvent) -> Process:  # noqa: C901, PLR0911, PLR0912 - one case per event
     match event:
         case process_events.DelayEmailPrepared():
             return replace(process, delay_email=event)
+        case process_events.EmailResendRequested():
+            return replace(process, resends=(*process.resends, event))
         case process_events.AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
         case process_events.ServiceMessageReceived():
@@ -262,8 +280,8 @@ def _evolve_step(process: Process, event: process_events.StepEvent) -> Process:
     key = (event.step, event.part, event.ordinal)
     match event:
         case process_events.StepSucceeded():
-            if code := event.email_rejection():
-                process = replace(process, rejected_emails=(*process.rejected_emails, code))
+            if event.step is Step.NOTIFY:
+                process = replace(process, emails=(*process.emails, event))
             return replace(process, done=process.done | {key})
         case process_events.StepFailed():
             failed = {**process.failed, key: event.reason}

@@ -20,6 +20,7 @@ class Template:
     REPAID = 3_500_000  # plus the number of the repayment outside the gateway
     RETURN = 4_000_000  # plus ten times the number of the return, plus a `ReturnEmail`
     EDITED = 100_000_000  # plus the number of the edit
+    RESENT = 300_000_000  # plus the number of the request to send an email again
 
 
 class ReturnEmail(IntEnum):
@@ -63,6 +64,8 @@ def ready_email_ordinal(edits: int) -> int:
 
 
 def parse_email(ordinal: int) -> Email:
+    if ordinal > Template.RESENT:
+        return Email(Template.RESENT, ordinal - Template.RESENT)
     if ordinal > _READY_AGAIN:
         return Email(Template.READY_FOR_PICKUP, ordinal - _READY_AGAIN)
     if Template.RETURN < ordinal < Template.EDITED:

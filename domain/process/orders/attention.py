@@ -5,15 +5,25 @@ from collections.abc import Iterator
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.ordinals import Template, parse_email
 
 
 def failed_email_items(view: OrderView) -> Iterator[Item]:
-    for number, code in enumerate(view.process.rejected_emails, 1):
+    """Yield an item for each rejected email, until staff ask to send it again."""
+    process = view.process
+    rejected = [email for email in process.emails if email.email_rejection()]
+    for number, email in enumerate(rejected, 1):
+        template, resend_number, _ = parse_email(email.ordinal)
+        later_resends = process.resends[resend_number:] if template == Template.RESENT else process.resends
+        content = (email.part, process.original_email(email.ordinal))
+        if any((resend.part, resend.ordinal) == content for resend in later_resends):
+            continue
         yield Item(
             kind=Kind.FAILED_EMAIL,
             key=f"email-{number}",
             tag="email rejected",
-            problem=f"An email to the customer was rejected ({code_in_words(code)})",
-            action="Contact the customer another way, then dismiss this item.",
+            problem=f"An email to the customer was rejected ({code_in_words(email.email_rejection())})",
+            action="Correct the email address and send the email again. Or contact the customer another way, then "
+            "dismiss this item.",
             actions=(dismiss_action(view, f"email-{number}"),),
         )

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import Order
+from orderwright.domain.order import Order, Service
 from orderwright.domain.order.prices import EmailDetails, PricedItem, kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
@@ -45,20 +45,28 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
         prepared = DelayEmailPrepared(units=units, expected_on=context.expected_on.get(key.order_id), at=context.now)
         changes = ((process_stream(key.order_id), (prepared,)),)
         view = after(view, changes)
-    template, variables = _email_content(view, key)
+    original = key._replace(ordinal=view.process.original_email(key.ordinal))
+    template, variables = _email_content(view, original)
     if view.placed.language:
         variables = (*variables, ("language", view.placed.language))
     if view.shop_number():
         variables = (*variables, ("order_number", view.shop_number()))
     parts = tuple((name, text.parts) for name, text in variables if isinstance(text, Text))
+    details = replace(
+        _details(view, original, context.now),
+        fact_parts=parts,
+        latest_person=view.placed.person,
+        link_holder=view.link_holder(),
+        shows_address=original.ordinal == Template.PLACED and _has_delivery(view),
+    )
     request = outside.NotifyCustomer(
         key=_idempotency_key(view, key, context.restore),
         order_id=key.order_id,
         person=(*view.order.former_people, view.placed.person)[0],  # as submitted, before any address change
         template=template,
         facts=tuple((name, str(text)) for name, text in variables),
-        label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
-        details=replace(_details(view, key, context.now), fact_parts=parts),
+        label_key=_label_key(view, original.ordinal) if template == "return_label" else "",
+        details=details,
     )
     return StepResult(changes=changes, request=request)
 
@@ -73,7 +81,7 @@ def conclude_notify(view: OrderView, key: JobKey, response: outside.Answer, cont
         case _:
             raise unexpected_response(key, response)
     done = [StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)]
-    number = parse_email(key.ordinal).number
+    number = parse_email(view.process.original_email(key.ordinal)).number
     if isinstance(response, outside.ApprovalIncluded) and _is_unsent(view, number, ReturnEmail.RETURN_APPROVED):
         done.append(replace(done[0], ordinal=return_email_ordinal(number, ReturnEmail.RETURN_APPROVED)))
     return StepResult(changes=((process_stream(key.order_id), tuple(done)),))
@@ -100,6 +108,8 @@ def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> s
             numbered_at = view.order.edits[number - 1].request.at
         case Template.RETURN:
             numbered_at = view.returns.require(number).opened.at
+        case Template.RESENT:
+            numbered_at = view.process.resends[number - 1].at
         case Template.CANCELLED:
             numbered_at = None  # the order's state does not keep it
         case _:
@@ -107,6 +117,11 @@ def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> s
     if numbered_at and numbered_at < restore.at:
         return usual
     return f"{key.order_id}:notify:restore-{restore.at.timestamp():.0f}:{key.part}:{key.ordinal}"
+
+
+def _has_delivery(view: OrderView) -> bool:
+    """Return false for a store pickup, and for an order that has only downloads."""
+    return view.placed.service is not Service.PICK_UP and not all(line.digital for line in view.placed.lines)
 
 
 def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email

@@ -60,7 +60,7 @@ class StepDefinition:
 
 DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.RISK: StepDefinition(
-        description="assess the fraud risk",
+        description="check the order",
         dependency="risk",
         begin=payment_steps.begin_risk,
         conclude=payment_steps.conclude_risk,

@@ -22,14 +22,15 @@ def show_link(context: RequestContext, order_id: str) -> Page:
     if links is None:
         raise CommandRefused("this shop has no order page for customers")
     order = context.order(order_id)
-    owner = order.view.placed.person.owner
-    if order.is_erased(owner):
+    if order.is_erased(order.view.placed.person.owner):
         raise CommandRefused("the customer's personal data was erased, so the order has no link")
     history = [event.recorded for event in order.events]
     if has_link_expired(order.view, history, runtime.handler().now(), runtime.settings):
         raise CommandRefused("the customer's link to this order has expired")
     context.log_access(f"customer's link of order {order_id}")
-    return Page("customer_link.html", {"order_id": order_id, "link": links.url(order.view.order_id, owner)})
+    return Page(
+        "customer_link.html", {"order_id": order_id, "link": links.url(order.view.order_id, order.view.link_holder())}
+    )
 
 
 def lift_lockout(context: RequestContext, order_id: str) -> Redirect:

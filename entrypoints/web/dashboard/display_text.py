@@ -11,7 +11,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import CancelReason, SettledElsewhere
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.text import Text, parts_of
 from orderwright.domain.values import NO_ADDRESS
@@ -145,16 +144,6 @@ _CANCEL_REASONS = {
     CancelReason.STAFF: "the shop's decision",
     CancelReason.EXPIRED: "no reply or payment in time",
 }
-_EMAILS = {
-    Template.SHIPPED: "parcel {parcel} shipped",
-    Template.READY_FOR_PICKUP: "parcel {parcel} ready for pickup",
-    Template.PLACED: "order confirmation",
-    Template.DELAYED: "delay notice",
-    Template.REFUNDED: "refund notice",
-    Template.REPAID: "refund notice",
-    Template.CANCELLED: "cancellation notice",
-    Template.EDITED: "edit notice",
-}
 _EVENTS = {
     "HandedOver": "Shipped",
     "StoodDown": "Parcel cancelled",
@@ -283,14 +272,6 @@ def problem_tag(problem: Problem) -> str:
     if problem.kind == Kind.HOLD and problem.name:
         return f"hold: {in_words(re.sub('^shop-(?=[0-9])', 'shop change ', problem.name)).lower()}"
     return Text(*(in_words(part) if isinstance(part, str) else part for part in parts_of(problem.tag)))
-
-
-def email_description(part: int, ordinal: int) -> str:
-    """Describe the customer email that a `notify` job sent."""
-    template, number, return_email = parse_email(ordinal)
-    if return_email:
-        return f"{status(return_email.name)} (return {number})"
-    return _EMAILS.get(template, "payment failure notice").format(parcel=part)
 
 
 def sentence(name: str) -> str:

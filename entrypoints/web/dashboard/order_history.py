@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
+from orderwright.application.orders.emails import describe_email
 from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.display_formatting import format_duration
@@ -31,7 +32,7 @@ from orderwright.domain.fulfillment.events import COLLECTED
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process import CommentAdded, MoneyOwedSettled, OrderView
+from orderwright.domain.process import CommentAdded, EmailResendRequested, MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
@@ -41,7 +42,7 @@ from orderwright.domain.streams import parse_stream
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import formatting
-from orderwright.entrypoints.web.dashboard.display_text import actor_name, email_description, sentence, status
+from orderwright.entrypoints.web.dashboard.display_text import actor_name, sentence, status
 
 _SENTENCES = tomllib.loads(files(__package__).joinpath("templates", "order_story.toml").read_text("utf-8"))
 _SUBJECTS = {key: subject for subject, sentences in _SENTENCES.items() for key in sentences}
@@ -213,8 +214,12 @@ class _Story(Formatter):
             case ShopConflictDetected():  # this event stores only a sentence
                 values["description"] = formatting.readable(self.zone, summary_text(event))
             case StepSucceeded() if event.email_rejection():
-                values["email"] = email_description(event.part, event.ordinal)
+                values["email"] = describe_email(self.view, event.part, event.ordinal)
                 values["email_rejection"] = event.email_rejection()
+            case EmailResendRequested():
+                values["email"] = describe_email(self.view, event.part, event.ordinal)
+            case orders.ContactChanged():
+                values["changed"] = event.description()
             case _ if isinstance(event, StepEvent):
                 values["job"] = describe_job(
                     self.view, JobKey(self.view.order_id, event.step, event.part, event.ordinal)
@@ -333,7 +338,7 @@ def _describe_call(event: object) -> str:
 
 def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
     if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
-        email, code = email_description(event.part, event.ordinal), event.unsent_reason()
+        email, code = describe_email(view, event.part, event.ordinal), event.unsent_reason()
         return ("Email not sent", f"{email} ({status(code)})") if code else (_EMAIL_SENT, email)
     if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
         return "Label not scanned", event.summary()

@@ -19,6 +19,7 @@ from orderwright.application.amounts import parse_decimal_or_minor_units
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.orders.commands import AddComment, CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.orders.emails import order_emails
 from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.application.orders.order_edits import edit_summaries, line_changes, second_payments
 from orderwright.application.orders.order_status import describe_outcome
@@ -34,7 +35,7 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
-from orderwright.domain.order.events import CancelReason, HoldReason
+from orderwright.domain.order.events import CancelReason, HoldReason, Service
 from orderwright.domain.order.prices import kept_units, totals
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
@@ -120,6 +121,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
         "story": tell_story(named, history, runtime.settings.zone, timeout),
+        "emails": order_emails(view),
         "revealed": revealed,
         "customer": order.person if revealed else None,
         "customer_page": customer_page_state(context, view.order_id),
@@ -291,8 +293,9 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     yield "failed steps", ", ".join(spaced(step) for step, _, _ in order.view.process.failed)
     if isinstance(person, Mapping):
         yield "address", ", ".join(filter(None, person["ship_to"].values()))
+        yield from ((name, person.get(name)) for name in ("email", "phone"))
     else:
-        yield "address", f"version {sum('person' in event.data for event in order.events)} ({summary.country})"
+        yield "address", f"version {order.view.order.address + 1} ({summary.country})"
 
 
 def _payment_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
@@ -405,8 +408,10 @@ def record_payment(context: RequestContext, order_id: str) -> ViewResult:
 def address(context: RequestContext, order_id: str) -> ViewResult:
     """Change the shipping address. That needs confirmation if a parcel is already printed."""
     command = ChangeAddress(order_id, address=parse_address(context.request), note=note(context.request))
-    success = "Unshipped units will go to the new address."
-    if not any(map(is_on_paper, context.order_view(order_id).unshipped_parcels().values())):
+    view = context.order_view(order_id)
+    is_pickup = view.placed.service is Service.PICK_UP
+    success = "The address is saved." if is_pickup else "Unshipped units will go to the new address."
+    if not any(map(is_on_paper, view.unshipped_parcels().values())):
         return _submit(context, command, success)
     entered = ", ".join(filter(None, (context.request.form.get(name, "").strip() for name in ADDRESS)))
     return confirm_on_order(context, command, success, "Change the address", details=[entered])

@@ -31,9 +31,9 @@ SETTLE_LATER = "later"
 _SKU = re.compile(r"sku-([0-9]{1,6})")
 _NAME = re.compile(r"name-([0-9]{1,6})")
 _SETTLEMENTS = {
-    Resolution.REFUND: "settle {units}",
+    Resolution.REFUND: "complete the return of {units}",
     Resolution.REPLACE: "replace {units}",
-    Resolution.NONE: "settle {units} without compensation",
+    Resolution.NONE: "complete the return of {units} without compensation",
 }
 
 

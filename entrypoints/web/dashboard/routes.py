@@ -5,6 +5,7 @@ from werkzeug.routing import BaseConverter, Map, Rule
 from orderwright.entrypoints.web.dashboard import (
     carrier_portal,
     custom_steps,
+    customer_contact,
     customer_link,
     dead_letters,
     incoming_stock,
@@ -40,6 +41,7 @@ ROUTES = (
     *orders.ROUTES,
     *order_edit.ROUTES,
     *shop_orders.ROUTES,
+    *customer_contact.ROUTES,
     *customer_link.ROUTES,
     *shipping.ROUTES,
     *carrier_portal.ROUTES,

@@ -785,6 +785,8 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "StepFailed": _failed,
     "StepRetried": _retried,
     "DelayEmailPrepared": _require_placed,
+    "EmailResendRequested": _require_placed,
+    "ContactChanged": _require_placed,
     "ServiceMessageReceived": _require_placed,
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,

@@ -22,6 +22,7 @@ ALLOWED_AFTER_CLOSE = {
     "ShopRefundRequested",
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
+    *("ContactChanged", "EmailResendRequested"),
     "ParcelPrinted",  # a download that began before the cancellation
 }
 _DELIVERY = {"Delivered", "Undelivered"}

@@ -333,6 +333,8 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "CommentAdded": _DECIDED_2,
+    "ContactChanged": {"person": ENCRYPTED, "changed": ["nonblank"], **_DECIDED_2},
+    "EmailResendRequested": {"part": RUN["part"], "ordinal": RUN["ordinal"], "by": "nonblank", "at": "timestamp"},
     "ServiceMessageReceived": {**RUN, "note": "text or encrypted", "at": "timestamp"},
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
     "ShopChangeDetected": {

@@ -29,6 +29,9 @@ _ORDER = """
     open         PaymentTokenChanged    open
     open         PaidElsewhere          open
     open         ShippingAddressChanged open
+    open         ContactChanged         open
+    cancelling   ContactChanged         cancelling
+    closed       ContactChanged         closed
     open         AssignmentReduced      open
     cancelling   CancellationRequested  cancelling
     cancelling   HoldPlaced             cancelling
@@ -559,6 +562,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ShopConflictDetected",
             "ShopConflictResolved",
             "CommentAdded",
+            "EmailResendRequested",
             "ServiceMessageReceived",
         }:
             continue

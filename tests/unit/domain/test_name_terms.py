@@ -4,11 +4,11 @@ from unicodedata import normalize
 
 import pytest
 
-from orderwright.domain.name_terms import index_terms, search_terms
+from orderwright.domain.name_terms import index_terms, search_terms, spellings
 
 
 def finds(text: str, name: str) -> bool:
-    return any(terms and terms <= index_terms(name) for terms in search_terms(text))
+    return any(terms and terms <= index_terms(name) for spelling in spellings(text) for terms in search_terms(spelling))
 
 
 @pytest.mark.parametrize(
@@ -16,6 +16,12 @@ def finds(text: str, name: str) -> bool:
     [
         ("Test Straße", "TEST STRASSE"),
         ("GROẞ", "gross"),
+        ("Jürgen Müller", "JUERGEN MUELLER"),
+        ("Manuel Müller-Bär", "Manuel Mueller-Baer"),
+        ("Jürgen Goethe", "Juergen Göthe"),
+        ("Søren Ågård", "Soeren Aagaard"),
+        ("+49 (0)30 5550 1234", "030/55501234"),
+        ("+33 6 39 98 12 34", "06.39.98.12.34"),
         ("Søndergård", "sondergard"),
         ("Łódź", "lodz"),
         ("Işık İl", "ISIK il"),  # noqa: RUF001
@@ -48,6 +54,11 @@ def test_spellings_of_a_name_find_each_other(one, other):
     [
         ("family", "Dr. Given Family"),
         ("second", "Given First-Second"),
+        ("G. Family", "Given Family"),
+        ("Family, G.-O.", "Given-Other Family"),
+        ("G.O. Family", "G. O. Family"),
+        ("x", "Given X"),
+        ("030 55501234", "+49 30 55501234 (evenings)"),
         ("王", "王小明"),
         ("山田", "山田太郎"),
         ("太郎", "山田太郎"),
@@ -65,6 +76,11 @@ def test_a_part_of_a_name_finds_it(text, name):
     ("text", "name"),
     [
         ("fam", "Family"),
+        ("G.", "Given Family"),
+        ("O'Family", "Given Family"),
+        ("Studio 5", "Studio 6"),
+        ("030 55501235", "030 55501234"),
+        ("030", "030 55501234"),
         ("Other Family", "Given Family"),
         ("田山", "山田太郎"),
         ("राम", "रमा"),

@@ -110,7 +110,7 @@ def test_a_single_order_that_waits_for_a_failing_service_is_listed(operator, err
     [item] = operator.items()
     assert item.order_id == "o1"
     assert item.problem.endswith("no response; 1 job waiting")
-    assert "assess the fraud risk" in operator.run(item.command).stdout
+    assert "check the order" in operator.run(item.command).stdout
     assert operator.alerts() == {"breaker risk"}
 
     if end == "success":
@@ -140,14 +140,17 @@ def test_pages_list_breakers_dead_letters_and_order_items_once(operator):
 
 def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
     operator.place(settled=GIFT_CARD)
-    assert "reduce the total by EUR 19.99, owe EUR 10.01" in operator.run("orders cancel o1 --line 2:1").stderr
+    assert (
+        "reduce the total by EUR 19.99, approve a manual refund of EUR 10.01"
+        in operator.run("orders cancel o1 --line 2:1").stderr
+    )
     operator.work()
     assert "EUR 10.01 is owed to the customer (paid by Gift card)" in operator.run("orders show o1").stdout
     [first] = operator.items()
     operator.run(f"attention dismiss o1 {first.key} --reason no", code=3)
     assert "settle EUR 10.01" in operator.run(first.command).stderr
     assert operator.items() == []
-    assert "owe EUR 14.99" in operator.run("payments refund o1 --all").stderr
+    assert "approve a manual refund of EUR 14.99" in operator.run("payments refund o1 --all").stderr
     operator.run(first.command, code=3)
     assert [item.amount.amount for item in operator.items()] == [1499]
 
@@ -156,7 +159,9 @@ def test_a_refund_beyond_the_card_payment_owes_the_rest_to_the_gift_card(operato
     operator.place(settled=GIFT_CARD)
     operator.work()
     operator.run("payments refund o1 --amount 30.00", code=3)
-    assert "refund EUR 19.99, owe EUR 10.01" in operator.run("payments refund o1 --line 2:1").stderr
+    assert (
+        "refund EUR 19.99, approve a manual refund of EUR 10.01" in operator.run("payments refund o1 --line 2:1").stderr
+    )
     for _ in range(2):
         operator.run("payments refund o1 --line 1:3 --shipping --key return-1")
     for repeated in ("--line 2:1", "--line 1:1", "--shipping", "--all"):

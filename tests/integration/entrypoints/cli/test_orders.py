@@ -144,7 +144,7 @@ def test_text_uses_the_shops_time_zone_and_json_keeps_utc(shop, database, monkey
 def test_show_explains_what_the_order_is_waiting_for(shop: PostgresPipeline, database: str) -> None:
     shop.place("A-1")
     shown = call(database, "show", "A-1").stdout
-    assert shown.splitlines()[0] == "A-1: Queued: the next free worker will assess the fraud risk."
+    assert shown.splitlines()[0] == "A-1: Queued: the next free worker will check the order."
     details = {"part", "ordinal", "stream", "OrderPlaced", "refunded"}
     assert details.isdisjoint(shown.split())
     assert details <= set(call(database, "show", "A-1", "--all").stdout.split())
@@ -153,5 +153,5 @@ def test_show_explains_what_the_order_is_waiting_for(shop: PostgresPipeline, dat
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
     assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
     result = json.loads(call(database, "show", "A-1", "--json").stdout)
-    expected = "Waiting to assess the fraud risk: the circuit breaker for the risk service is open (1 job waiting)."
+    expected = "Waiting to check the order: the circuit breaker for the risk service is open (1 job waiting)."
     assert result["why"] == expected

@@ -122,6 +122,10 @@ class Row:
     flags: tuple[str, ...] = ()
 
 
+def encrypted(shop):
+    shop.order(("cup", 1, 1000))
+
+
 def settling_rows(prepare, kind, order_id="o1", others=(), **values):
     """Return a row for a refund after an earlier refund, and a row for a replacement."""
     refund = kind(order_id, resolution="refund", earlier_refunds="ignore", **values)
@@ -162,6 +166,8 @@ ROWS = [
     Row(picking, c.EditOrder("o1", add=[LID], payment="tok_a"), {"payment": "tok_b"}),
     Row(picking, c.EditOrder("o1", add=[LID], paid_by="Cash"), {"paid_by": "Bank transfer"}),
     Row(picking, c.ChangeAddress("o1", address=MOVED), {"address": ADDRESS}),
+    Row(encrypted, c.ChangeContact("o1", email="a@example.com"), {"email": "b@example.com", "phone": "030 1234567"}),
+    Row(then(delivered, REFUND), c.ResendEmail("o1", number=1), {"number": 2}),
     Row(picking, c.ChangePaymentToken("o1", token="tok_a"), {"token": "tok_b"}),
     Row(picking, c.FlagShopChange("o1", change="edited", revision="1"), {"change": "cancelled", "revision": "2"}),
     Row(

@@ -20,7 +20,7 @@ IGNORED = {
     "StockReserved",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
-    *("ParcelPrinted", "PrintoutsDiscarded"),
+    *("ParcelPrinted", "PrintoutsDiscarded", "ContactChanged", "EmailResendRequested"),
     *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
     *("CallNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),

@@ -23,7 +23,10 @@ from tests.kit.cli_command import COMMAND
 GROUPS = {
     "steps": {"list", "complete", "skip", "retry"},
     "rules": {"preview"},
-    "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "edit", "collect", "parcel"},
+    "orders": {
+        *("list", "show", "timeline", "emails"),
+        *("cancel", "hold", "release", "change", "edit", "collect", "parcel", "resend"),
+    },
     "attention": {"list", "dismiss", "settle"},
     "parcels": {
         "unpack",

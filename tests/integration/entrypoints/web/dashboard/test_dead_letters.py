@@ -18,7 +18,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresPipeline, 
     assert "No dead letters match" in admin.page("/dead-letters?q=step%3Dcapture").text
     assert "unknown field" in admin.page("/dead-letters?q=colour%3Dred", 409).text
     page = admin.page("/dead-letter/1").text
-    assert "A retry would try again to assess the fraud risk" in page
+    assert "A retry would try again to check the order" in page
     assert "would make the request AssessRisk" in page
     assert admin.submit("/dead-letter/1", "/retry/").status_code == 409
     assert "Retry requested" in admin.follow(admin.submit("/dead-letter/1", "/retry/", note="fixed"))
@@ -28,7 +28,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresPipeline, 
 def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     page = " ".join(admin.page("/order/o1?events=all").text.split())
-    assert "Assess the fraud risk failed 1" in page
+    assert "Check the order failed 1" in page
     assert "Retry requested" in admin.follow(admin.submit("/order/o1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))
 

@@ -124,19 +124,19 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Bro
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = admin.page("/order/dead").text
-    assert "Orderwright could not assess the fraud risk, and has stopped trying." in page
+    assert "Orderwright could not check the order, and has stopped trying." in page
     assert "Poison" not in page.partition("Timeline")[0]
     assert "Poison: nonsense" in admin.page("/order/dead?events=all").text.partition("Timeline")[0]
-    assert "Next step: assess the fraud risk" in admin.page("/order/new").text
+    assert "Next step: check the order" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert "Waiting for 1 h to assess the fraud risk: processing is delayed" in admin.page("/order/new").text
+    assert "Waiting for 1 h to check the order: processing is delayed" in admin.page("/order/new").text
 
 
 def test_order_page_shows_an_open_circuit_breaker(shop: PostgresPipeline, runtime: Runtime, admin: Browser) -> None:
     shop.place("o1")
     runtime.breakers.control().force("risk", State.OPEN, duration=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
-    assert "Waiting to assess the fraud risk, because requests to the risk service are paused." in page
+    assert "Waiting to check the order, because requests to the risk service are paused." in page
     assert "they called" in admin.page("/order/o1?events=all").text
 
 

@@ -35,7 +35,7 @@ def test_pipeline_shows_queued_jobs_by_step(shop: PostgresPipeline, admin: Brows
     page = " ".join(admin.page("/pipeline").text.split())
     assert "The oldest due job has waited for 1 h" in page
     assert "no job is running. Next step: start a worker" in page
-    assert "Assess the fraud risk 2 1 h 0 0" in page
+    assert "Check the order 2 1 h 0 0" in page
 
 
 def test_pages_warn_about_stale_read_models(

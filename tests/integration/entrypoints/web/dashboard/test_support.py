@@ -175,3 +175,25 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     admin = Browser(restarted).open_startup_link(restarted)
     assert "callback" not in admin.page("/order/o1?reveal=1&events=all").text
     assert "was erased" in admin.submit("/order/o1", "/comment/", note="late").text
+
+
+def test_support_corrects_contact_details_and_sends_an_email_again(shop, database, admin):
+    with Client.connect(database, by="test") as client:
+        client.submit(document(order_id="o1", email="ada@exmaple.com"))
+    shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    assert "/contact/o1" in admin.page("/order/o1").links
+    for refused in ("", "ada"):
+        assert admin.submit("/contact/o1", "/contact/", email=refused).status_code == 409
+    page = admin.follow(admin.submit("/contact/o1", "/contact/", email="ada@example.com", phone="+49 30 55501234"))
+    assert "changed the customer's email address and phone number" in page
+    assert "to the former email address" in page
+    assert "ada@" not in page
+    page = admin.follow(admin.submit("/order/o1", "/resend/1/"))
+    assert "asked to send an email again (cancellation notice)" in page
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
+    assert admin.page("/order/o1?events=all").text.count("Email sent cancellation notice") == 2
+    catch_up(database)
+    for text, is_found in {"ada@example.com": True, "030 55501234": True, "ada@exmaple.com": False}.items():
+        assert admin.post("/search", {"search": text}).location.startswith("/orders?customer=") == is_found

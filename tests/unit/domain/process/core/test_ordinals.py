@@ -6,6 +6,7 @@ Events and idempotency keys store these numbers. If one changed, workers would s
 import pytest
 from msgspec.structs import replace
 
+from orderwright.application.orders.emails import describe_email
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import outside, returns
@@ -13,7 +14,6 @@ from orderwright.domain import payment as payments
 from orderwright.domain.process import Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.returns.state import Return, ReturnLabel, ReturnStatus
-from orderwright.entrypoints.web.dashboard.display_text import email_description
 from tests.kit.domain.refunds import begin, respond, with_refund
 from tests.kit.orders import CUPS, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import APPROVED, authorized, handed_over, parcel, planned, scheduled, view_after
@@ -101,7 +101,7 @@ def test_the_ordinal_of_an_email_never_changes(view, part, ordinal, template, de
     assert (Step.NOTIFY, part, ordinal) in scheduled(view)
     request = request_of(view, Step.NOTIFY, part, ordinal)
     assert (request.key, request.template) == (f"o1:notify:{part}:{ordinal}", template)
-    assert email_description(part, ordinal) == description
+    assert describe_email(view, part, ordinal) == description
 
 
 def test_the_ordinals_of_label_checks_never_change():
