@@ -21,7 +21,7 @@ from orderwright.application.files.file_problem import FileProblem, template_pro
 from orderwright.application.queries.locale_formatting import amount, format_long_date, language_fallbacks
 from orderwright.application.settings.branding import Asset, text_color
 from orderwright.application.translations.catalogs import Catalogs, Translator, formatting_locale
-from orderwright.application.translations.shop_details import ShopDetails
+from orderwright.application.translations.shop_details import ShopDetails, address_lines
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.gateways.mail import template_context
@@ -126,6 +126,7 @@ class EmailRenderer:
         locale_ = t.locale
         fee = details.return_fee
         outside = details.outside_refund
+        ship_to = details.ship_to
         values = {
             **values,
             **brand.details.variables(t),
@@ -142,6 +143,7 @@ class EmailRenderer:
             "outside_refund": amount(outside.amount, outside.currency, locale_) if outside else "",
             "has_prices": bool(details.currency),  # a free replacement has none
             "refunds_difference": details.refunds_difference,
+            "ship_to": list(map(template_context.one_line, address_lines(ship_to, locale_))) if ship_to else [],
             "includes_approval": details.approval == "is_unsent",
         }
         text = _render_template(self._branded, self.branded_files, "email.txt", values)

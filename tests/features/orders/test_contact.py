@@ -14,7 +14,7 @@ from tests.kit.orders import BERLIN
 from tests.kit.shop.shop import STAFF_SHIP, Shop
 
 LINKS = CustomerLinks(base_url="https://orders.shop.example", keys=("k" * 32,))
-CUP = ("cup", 1, 1000)
+CUP = {"sku": "cup", "quantity": 1, "amount": 1000}
 TYPO, RIGHT = "ada@exmaple.com", "ada@example.com"
 CORRECT = c.ChangeContact("o1", email=RIGHT)
 

@@ -18,9 +18,7 @@ def exported(site, arguments):
 
 def found(site, email):
     catch_up(site.database)
-    return [
-        json.loads(line)["order_id"] for line in site.run(f"orders list --email {email} --json").stdout.splitlines()
-    ]
+    return [row["order_id"] for row in json.loads(site.run(f"orders list --email {email} --json").stdout)]
 
 
 @pytest.mark.parametrize("customer_id", [None, "c1", TYPO])

@@ -123,7 +123,7 @@ class Row:
 
 
 def encrypted(shop):
-    shop.order(("cup", 1, 1000))
+    shop.order({"sku": "cup", "quantity": 1, "amount": 1000})
 
 
 def settling_rows(prepare, kind, order_id="o1", others=(), **values):

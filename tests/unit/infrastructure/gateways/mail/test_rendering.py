@@ -12,6 +12,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.domain.process.orders.notifications import list_lines
 from orderwright.domain.text import product as sku_text
+from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import template_files
@@ -65,6 +66,15 @@ def test_every_builtin_email_has_the_name_the_items_and_one_button_and_keeps_mar
             assert all(text in html for text in ("&lt;b&gt;&#34;茶&#34;&lt;/b&gt; ชา", price, "Tea &lt;&amp;&gt; Co."))
             assert not re.search("<[biu]>|<img|TEA-1|&amp;(lt|amp);", html)
             assert (html.count('bgcolor="#ffe066"'), html.count("color:#000;")) == (1, 1)
+
+
+def test_the_confirmation_shows_the_shipping_address_in_both_parts() -> None:
+    address = Address(name="<b>Test Customer", street="Torstraße 1", postal_code="10119", city="Berlin", country="DE")
+    facts = EMAIL_SAMPLES["order_placed"][0]
+    email = render("order_placed", facts, language="de", details=EmailDetails(ship_to=address))
+    assert "Lieferadresse:\n<b>Test Customer\nTorstraße 1\n10119 Berlin\nDeutschland\n" in email.text
+    assert "<bdi>&lt;b&gt;Test Customer</bdi><br><bdi>Torstraße 1</bdi>" in (email.html or "")
+    assert "Lieferadresse" not in render("order_placed", facts, language="de").text
 
 
 def test_a_long_order_lists_the_first_items_and_counts_the_rest() -> None:
