@@ -70,7 +70,8 @@ class ChangeContact(OrderCommand):
         return "; ".join(notices)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        person = context.key_store and context.key_store.decrypt_person(earlier.after.placed.person)
+        keys = context.key_store
+        person = keys.decrypt_person(earlier.after.placed.person) if keys else None  # None after an erasure
         return person is None or all(getattr(person, name) == text for name, text in self._values().items())
 
     def _values(self) -> dict[ContactField, str]:

@@ -145,7 +145,7 @@ class DecryptingGateway:
     def _with_latest_contact(self, request: NotifyCustomer) -> NotifyCustomer:
         """Address the email to the current email address. It still greets the person who ordered."""
         details = request.details
-        latest = details.latest_person and self._decrypt(details.latest_person)
+        latest = self._decrypt(details.latest_person) if details.latest_person else None
         if latest is None:
             return request
         person = replace(require_decrypted(request.person), email=latest.email, phone=latest.phone)
