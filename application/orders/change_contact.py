@@ -110,7 +110,7 @@ def _keys(view: OrderView, context: CommandContext) -> tuple[KeyStore, CustomerK
         raise Misconfigured("cannot encrypt the contact details; pass `key_store` when you create the CommandHandler")
     owner = view.placed.person.owner
     if not owner:
-        raise CommandRefused("the order is not encrypted yet; run `orderwright customers encrypt` first")
+        raise CommandRefused("the order is not encrypted yet; ask your administrator to encrypt the old orders first")
     key = key_store.key(owner)
     if key is None or not key_store.is_usable(owner):
         raise CommandRefused(

@@ -71,6 +71,7 @@ def test_the_public_template_numbers_never_change():
         "REPAID": 3_500_000,
         "RETURN": 4_000_000,
         "EDITED": 100_000_000,
+        "RESENT": 300_000_000,
     }
 
 
