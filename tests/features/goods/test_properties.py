@@ -187,7 +187,9 @@ def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, see
     assert is_found(expected, seed, ACTIONS)
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.night) for seed in range(4, 30))])
+@pytest.mark.parametrize(
+    "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), 191])]
+)
 def test_no_box_that_is_packed_from_paper_leaves_wrongly_without_a_warning(seed):
     model, violations = play(seed, PAPER_ACTIONS)
     assert not violations, "\n".join([*model.log, *violations])

@@ -4,6 +4,7 @@ The amounts come from the provider's ledger and from the model's own orders and 
 violations, whose first word names the invariant.
 """
 
+from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.payments.balance import balance
@@ -26,7 +27,11 @@ def at_rest(model, purchase, view):
     is_settled = not purchase.pending and (purchase.way != "prepaid" or view.payment.authorized or view.order.closed)
     if is_settled and excess > _rounding(purchase, view) + purchase.lapsed_goodwill:
         yield f"owed: {state}"
-    is_paid_in_full = purchase.way in PAID_IN_ADVANCE and not view.has_unpaid_shipment()
+    # Goods that shipped after their cancellation can use up a prepayment, and the order then waits for the rest.
+    awaits_rest = HoldReason.AWAITING_PAYMENT in view.order.holds and any(
+        p.accepted for p in view.fulfillments.values()
+    )
+    is_paid_in_full = purchase.way in PAID_IN_ADVANCE and not (view.has_unpaid_shipment() or awaits_rest)
     if is_paid_in_full and -excess > _rounding(purchase, view) + _uncharged_shipping(purchase, view):
         yield f"refunded twice: {state}"
     recorded = balance(view)
