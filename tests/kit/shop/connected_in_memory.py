@@ -59,6 +59,7 @@ class ConnectedMemoryShop(ConnectedShop):
         memory = self.memory
         store = memory.store
         store.shops = MemoryShops(store)
+        store.product_catalog = SimpleNamespace(names=lambda _skus: {}, save=lambda _names, **_options: None)
         feed = _Feed(store)
         store.open_feed = lambda: feed
         values = {"warehouses": [{"id": "north"}], "shops": {"main": self.fake.settings() | self.options}}
