@@ -9,7 +9,7 @@ from orderwright.domain.errors import PermissionDenied
 
 if TYPE_CHECKING:  # a client imports only the services that it uses
     from collections.abc import Callable, Collection, Mapping, Sequence
-    from datetime import datetime, timedelta
+    from datetime import datetime
 
     from orderwright.application.api.order_response import TrackingUrl
     from orderwright.application.api.scopes import Scope
@@ -25,6 +25,7 @@ if TYPE_CHECKING:  # a client imports only the services that it uses
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.stock.promises import PromiseQuery
+    from orderwright.domain.process.core.processing_settings import ReturnWindow
 
 
 class IdempotencyKeys(Protocol):
@@ -57,7 +58,7 @@ class Backend:
     untracked_skus: Mapping[str, Collection[str]]
     """The SKUs of each warehouse whose stock is not tracked."""
     now: Callable[[], datetime]
-    return_window: timedelta
+    return_window: ReturnWindow
     customer_links: Callable[[], CustomerLinks | None]
     open_feed: Callable[[], EventFeed]
     keys: Callable[[], KeyStore]

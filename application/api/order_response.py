@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
 
 from orderwright.application.api.models import (
@@ -29,6 +29,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.returns import eligibility
@@ -53,7 +54,7 @@ class Returnable:
     deadlines: Mapping[int, datetime] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, view: OrderView, window: timedelta, now: datetime) -> "Returnable":
+    def of(cls, view: OrderView, window: ReturnWindow, now: datetime) -> "Returnable":
         return cls(eligibility.units_within_window(view, window, now), eligibility.return_deadlines(view, window, now))
 
 

@@ -28,12 +28,14 @@ from orderwright.domain.order import OrderClosed, Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
-from orderwright.domain.returns import ReturnEvent, ReturnReason
+from orderwright.domain.returns import ReturnEvent, ReturnReason, ReturnStatus
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.values import by_line
 
 ACTOR = "customer"
+APPROVER = "auto-approval"
 MAX_ATTEMPTS, ATTEMPT_WINDOW = 5, timedelta(days=1)
 MIN_POSTAL_CODE_LENGTH = 3
 REGIONS_WITHOUT_POSTAL_CODES = {"HK": "999077", "MO": "999078"}
@@ -142,9 +144,12 @@ class CustomerOrders:
         return self.settings.customer_return_labels and has_carrier
 
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
-        """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""
+        """Request a return, at most once for each value of `form`. Raises `CommandRefused`."""
         label = self.gets_label(order)
-        command = CreateReturn(decode_id(order.view.order_id), lines=lines, reason=reason, approve=False, label=label)
+        is_personalized = any(number in lines for number, _ in order.person.line_texts)
+        approve = self.settings.auto_approve_returns and not is_personalized
+        order_id = decode_id(order.view.order_id)
+        command = _RequestReturn(order_id, lines=lines, reason=reason, approve=approve, label=label)
         # The command alone would also accept no lines, a part of a bundle, or goods that shipped by mistake.
         is_offered = bool(lines) and Counter(lines) <= Counter({i.line: i.quantity for i in self.returnable(order)})
         result = self.handler.execute(command, actor=ACTOR, key=f"customer-page-{form}", dry_run=not is_offered)
@@ -180,6 +185,23 @@ class CustomerOrders:
             raise CommandRefused("the order cannot be cancelled")
 
 
+@dataclass(frozen=True, kw_only=True)
+class _RequestReturn(CreateReturn):
+    """A customer's request, which `approve` approves only if it is routine.
+
+    Staff review it if it needs a second label, or if an earlier return was rejected, was cancelled or awaits their
+    decision. The command decides this, so that concurrent requests cannot each get the order's first label.
+    """
+
+    def _approver(self, view: OrderView, _actor: str, /) -> str | None:
+        earlier = view.returns.by_number.values()
+        was_refused = any(item.status in {ReturnStatus.REJECTED, ReturnStatus.CANCELLED} for item in earlier)
+        is_waiting = any(item.status is ReturnStatus.REQUESTED for item in earlier)
+        needs_second_label = self.label and any(item.label.requested for item in earlier)
+        is_routine = not (was_refused or is_waiting or needs_second_label)
+        return APPROVER if self.approve and is_routine else None
+
+
 def attempts_key(order_id: str) -> str:
     """Return the key under which the wrong postal codes for an encoded order ID are counted."""
     return f"order:{order_id}"
@@ -191,7 +213,9 @@ def has_link_expired(view: OrderView, events: Sequence[RecordedEvent], now: date
         return False
     changes = [row.recorded_at for row in events if isinstance(row.event, OrderClosed | ReturnEvent)]
     changes += [refund.approved_at for refund in view.payment.refunds.values() if refund.approved_at]
-    return now > max(changes) + timedelta(days=max(settings.customer_link_days, settings.return_window_days))
+    changed_at = max(changes)
+    window = ReturnWindow(days=settings.return_window_days, zone=settings.zone)
+    return now > max(changed_at + timedelta(days=settings.customer_link_days), window.end(changed_at))
 
 
 def _is_too_late(view: OrderView) -> bool:

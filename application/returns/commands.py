@@ -90,8 +90,9 @@ class CreateReturn(OrderCommand):
             unbilled=unbilled,
         )
         commands: list[returns.ReturnCommand] = [returns.Open(opened=requested, available=self._available(view))]
-        if self.approve:
-            approved = returns.ReturnApproved(number=number, by=context.actor, note="", at=context.now)
+        approver = self._approver(view, context.actor)
+        if approver is not None:
+            approved = returns.ReturnApproved(number=number, by=approver, note="", at=context.now)
             commands.append(returns.Review(decision=approved))
         if self.label:
             require_address(view, context, for_label=True)
@@ -110,14 +111,19 @@ class CreateReturn(OrderCommand):
         view = change.before
         return Effect(return_number=view.returns.next_number(), units=with_skus(view, self._quantities(view)))
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
         view = earlier.before
         requested = earlier.find(returns.ReturnRequested)[0]
         same_units = (by_line(requested.units), requested.unbilled) == (self._quantities(view), self._is_unbilled(view))
         was_approved = bool(earlier.find(returns.ReturnApproved))
         has_label = bool(earlier.find(returns.ReturnLabelRequested))
         same_details = requested.reason is self.reason and self.warehouse in {"", requested.warehouse}
-        return same_units and same_details and was_approved == self.approve and has_label == self.label
+        approves = self._approver(view, context.actor) is not None
+        return same_units and same_details and was_approved == approves and has_label == self.label
+
+    def _approver(self, _view: OrderView, actor: str, /) -> str | None:
+        """Return who approves the return at once, or None if staff must review it."""
+        return actor if self.approve else None
 
     def _quantities(self, view: OrderView) -> Counter[int]:
         return by_line(as_units(view, self.lines)) or self._available(view)

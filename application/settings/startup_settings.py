@@ -395,6 +395,9 @@ class Settings(BaseModel):
     return_window_days: Annotated[int, Field(ge=0, le=36_500), IN_DAYS] = Field(
         30, description="days after delivery in which goods can be returned"
     )
+    auto_approve_returns: bool = Field(
+        default=False, description="approve routine return requests from the customer's page without staff"
+    )
     refund_shipping_on_full_return: bool = Field(
         default=False, description="in the dashboard, preselect the refund of shipping when all goods are returned"
     )
@@ -415,7 +418,8 @@ class Settings(BaseModel):
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
     optional_emails: tuple[OptionalEmail, ...] = Field(
-        (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
+        (),
+        description="optional customer emails to send in addition to the standard ones: placed, delayed, return_requested",
     )
 
     # --- the customer's page ---
@@ -437,7 +441,7 @@ class Settings(BaseModel):
     )
     customer_return_labels: bool = Field(
         True,  # noqa: FBT003 - the default value
-        description="buy a prepaid label when staff approve a return from the customer's page",
+        description="buy a prepaid label when a return from the customer's page is approved",
     )
     customer_shop_name: str = Field("", description="shop name that customers see; defaults to the name in mail_from")
     customer_logo: Path | None = Field(None, description="logo that customers see: a PNG, JPEG, WebP or SVG file")

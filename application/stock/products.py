@@ -85,7 +85,7 @@ class ProductQuery:
 
     def names_in_orders(self, order_ids: Iterable[str]) -> dict[str, dict[str, str]]:
         """Return the names that these orders' own lines have, by order ID and SKU."""
-        views = read_views(self.store, [encode_id(order_id) for order_id in set(order_ids) if order_id])
+        views = read_views(self.store, [encode_id(order_id) for order_id in set(order_ids)])
         return {decode_id(view.order_id): line_names(view) for view in views if view.order.placed}
 
     def named(self, views: Sequence[OrderView]) -> list[OrderView]:

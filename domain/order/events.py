@@ -18,8 +18,8 @@ from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, OrderLine, Units
 
-OptionalEmail = Literal["placed", "delayed"]
 ContactField = Literal["email", "phone"]
+OptionalEmail = Literal["placed", "delayed", "return_requested"]
 EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "out_of_stock", "lost"]
 HOLD_RULE_ACTOR = "hold_rule"
 

@@ -43,7 +43,7 @@ from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcel
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.tracking import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.stock.sourcing import split_physical_and_digital
-from orderwright.domain.returns.state import ReturnStatus
+from orderwright.domain.returns.state import Return, ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number
 
 PENDING_REFUND_RECHECK = timedelta(hours=6)
@@ -530,6 +530,7 @@ def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
     for number, item in view.returns.by_number.items():
         is_back = item.shop_restock or view.process.shop.is_connector(item.opened.by)  # so no instructions are needed
         applies = {
+            ReturnEmail.RETURN_REQUESTED: "return_requested" in view.placed.letters and _is_request(view, item),
             ReturnEmail.RETURN_APPROVED: item.status is ReturnStatus.APPROVED and not is_back,
             ReturnEmail.RETURN_REJECTED: item.status is ReturnStatus.REJECTED,
             ReturnEmail.RETURN_RECEIVED: item.status is ReturnStatus.RECEIVED and not item.shop_refund,
@@ -537,6 +538,12 @@ def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
             ReturnEmail.REPLACEMENT_CREATED: item.settlement and item.settlement.replacement_id,
         }
         yield from ((0, ordinals.return_email_ordinal(number, email)) for email in ReturnEmail if applies[email])
+
+
+def _is_request(view: OrderView, item: Return) -> bool:
+    """Return whether the customer asked for the return. One that its creator approved at once is no request."""
+    is_from_shop = view.process.shop.is_connector(item.opened.by)
+    return not (item.claim or is_from_shop or item.is_approved_by_creator)
 
 
 def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:

@@ -107,7 +107,7 @@ class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnApproved(TimelineEvent, frozen=True, kw_only=True):
-    """Staff approved a return, so the customer may send the goods."""
+    """A return was approved, by staff or automatically, so the customer may send the goods."""
 
     number: int
     by: str

@@ -46,6 +46,7 @@ class Return(Struct, frozen=True, kw_only=True):
     settlement: events.ReturnSettled | None = None
     label: ReturnLabel = ReturnLabel()
     approved_at: datetime | None = None
+    is_approved_by_creator: bool = False  # in the same command, so nobody requested it first
     shop_refund: events.ReturnRefundedInShop | None = None
     shop_restock: events.ReturnRestockedInShop | None = None
 
@@ -191,7 +192,9 @@ def evolve(returns: Returns, event: events.ReturnEvent) -> Returns:
         case events.ReturnRequested() | events.ClaimOpened():
             item = Return(opened=event, status=ReturnStatus.REQUESTED)
         case events.ReturnApproved():
-            item = replace(returns.by_number[event.number], approved_at=event.at)
+            item = returns.by_number[event.number]
+            is_by_creator = (event.by, event.at) == (item.opened.by, item.opened.at)
+            item = replace(item, approved_at=event.at, is_approved_by_creator=is_by_creator)
         case events.ReturnRejected() | events.ReturnCancelled():
             item = returns.by_number[event.number]
         case events.ReturnReceived(restocked=restocked, written_off=written_off):

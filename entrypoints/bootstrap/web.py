@@ -1,13 +1,13 @@
 """Build the backend of the HTTP API and of `Client`, and the application that serves Prometheus metrics."""
 
 from collections.abc import Sequence
-from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.api.context import Backend
 from orderwright.application.concurrency.once import once
 from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempotencyKeys
@@ -42,7 +42,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         warehouses=[warehouse.id for warehouse in runtime.settings.warehouses] if knows_warehouses else (),
         untracked_skus={item.id: set(item.skus) for item in runtime.settings.warehouses if item.skus is not None},
         now=runtime.queries.now,
-        return_window=timedelta(days=runtime.settings.return_window_days),
+        return_window=ReturnWindow(days=runtime.settings.return_window_days, zone=runtime.settings.zone),
         customer_links=partial(CustomerLinks.from_settings, runtime.settings),
         open_feed=runtime.open_feed,
         keys=storage.key_store,

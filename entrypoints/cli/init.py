@@ -100,6 +100,8 @@ def init(
     values = {name: secrets.token_urlsafe(32) for name in KEYS} | _given_values(cli)
     values["show_personal_data"] = True
     values["reserve_paid_preorders"] = True
+    values["auto_approve_returns"] = True
+    values["optional_emails"] = ["return_requested"]
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)

@@ -110,7 +110,8 @@ class Client:
 
         On a database connection, the client needs the pipeline's `warehouses` setting. Without it, the client accepts
         and counts stock at any warehouse ID, including one that cannot ship, and restocks returns only at `MAIN`.
-        It also needs `return_window_days` for return deadlines, and the settings of the customer's page for `status_url`.
+        It also needs `return_window_days` and `time_zone` for return deadlines, and the settings of the customer's page
+        for `status_url`.
 
         Args:
             url: A `postgresql://` URL, or the `https://` or `http://` URL of the API. Defaults to the setting

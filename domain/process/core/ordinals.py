@@ -31,6 +31,7 @@ class ReturnEmail(IntEnum):
     RETURN_RECEIVED = 3
     RETURN_LABEL = 4
     REPLACEMENT_CREATED = 5
+    RETURN_REQUESTED = 6
 
 
 class Email(NamedTuple):

@@ -1,7 +1,7 @@
 """Timeouts and business settings for order processing."""
 
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, datetime, time, timedelta, tzinfo
 
 from msgspec import Struct
 
@@ -10,6 +10,20 @@ from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.order.holds import RuleHold
 from orderwright.domain.order.state import Order
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+
+
+class ReturnWindow(Struct, frozen=True, kw_only=True):
+    """The calendar days after its delivery, in the shop's time zone, in which a parcel's goods can be returned."""
+
+    days: int = 30
+    zone: tzinfo = UTC
+
+    def end(self, delivered_at: datetime) -> datetime:
+        """Return the last moment of the last day. A window of 0 days ends with the delivery."""
+        if not self.days:
+            return delivered_at
+        next_day = delivered_at.astimezone(self.zone).date() + timedelta(days=self.days + 1)
+        return datetime.combine(next_day, time.min, self.zone).astimezone(UTC) - timedelta.resolution
 
 
 class Policy(Struct, frozen=True, kw_only=True):
@@ -65,7 +79,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
-    return_window: timedelta = timedelta(days=30)
+    return_window: ReturnWindow = ReturnWindow()
     paid_before: tuple[str, ...] = ()
     reads_encrypted_tokens: bool = False
     has_gateway: bool = True

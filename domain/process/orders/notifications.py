@@ -1,7 +1,7 @@
 """The step that emails the customer about an order. It selects the email template and its variables."""
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 from msgspec.structs import replace
 
@@ -181,6 +181,8 @@ def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailCont
         ]
     elif email is not ReturnEmail.RETURN_RECEIVED:  # the received units can change between two attempts
         variables += [_lines_variable(view, item.opened.units), ("warehouse", item.opened.warehouse)]
+    if email is ReturnEmail.RETURN_REQUESTED:
+        variables.append(("requested_at", item.opened.at.astimezone(UTC).isoformat(timespec="seconds")))
     return email.name.lower(), tuple(variables)
 
 

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.shipping.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Units, by_line
@@ -55,7 +56,7 @@ def unbilled_units(view: OrderView) -> Counter[int]:
     return by_line(units for part in unbilled_surplus(view).values() for units in part)
 
 
-def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Counter[int]:
+def units_within_window(view: OrderView, window: ReturnWindow, now: datetime) -> Counter[int]:
     """Return the returnable units whose return window is open. Each parcel's window starts at its delivery.
 
     A return does not name its parcels, so each earlier one counts against the oldest parcels whose window was open when
@@ -65,25 +66,26 @@ def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Co
     earlier_returns = [(item.opened, item.reserved()) for item in view.returns.billed().values()]
     within_window = Counter[int]()
     for delivered_at, number in sorted(parcels):
+        end = window.end(delivered_at)
         units = unclaimed_units(view, number)
         for opened, unmatched in earlier_returns:
-            if isinstance(opened, ReturnRequested) and (opened.late or opened.at - delivered_at <= window):
+            if isinstance(opened, ReturnRequested) and (opened.late or opened.at <= end):
                 taken = units & unmatched
                 units -= taken
                 unmatched.subtract(taken)
-        if now - delivered_at <= window:
+        if now <= end:
             within_window += units
     return returnable_units(view) & within_window
 
 
-def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[int, datetime]:
+def return_deadlines(view: OrderView, window: ReturnWindow, now: datetime) -> dict[int, datetime]:
     """Return, by line, the last moment at which all of `units_within_window` can still be returned.
 
     A line is absent if none of these units has been delivered, because their window has not started.
     """
     returnable = units_within_window(view, window, now)
     deadlines = dict[int, datetime]()
-    ends = {p.delivered_at + window for p in shipped_parcels(view).values() if p.delivered_at}
+    ends = {window.end(p.delivered_at) for p in shipped_parcels(view).values() if p.delivered_at}
     for end in sorted(end for end in ends if end >= now):
         if len(deadlines) < len(returnable):  # some line has no deadline yet
             expired = returnable - units_within_window(view, window, end + timedelta.resolution)

@@ -147,7 +147,7 @@ class CustomerApplication:
         try:
             fields = ((_QUANTITY_FIELD.fullmatch(name), text) for name, text in form.items())
             lines = {int(match[1]): int(text) for match, text in fields if match and text and int(text)}
-            reason, number = ReturnReason(form.get("reason", "")), int(form.get("form", ""))
+            reason, number = ReturnReason(form.get("reason") or ReturnReason.OTHER), int(form.get("form", ""))
         except ValueError:
             return self._page(order, csrf, "selection", 422, form.get("reason", ""))
         if not lines:

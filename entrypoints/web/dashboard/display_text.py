@@ -184,6 +184,7 @@ _EVENTS = {
     "StepRestored": "Failure reopened",
 }
 _ACTORS = {
+    "auto-approval": "Orderwright",
     "web": "A staff member",
     "cli": "An operator",
     "customer": "The customer",

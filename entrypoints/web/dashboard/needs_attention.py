@@ -26,6 +26,7 @@ def index(context: RequestContext) -> Page:
     page = query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after"))
     items = [for_staff(item) for item in page.items]
     with_goods = [item for item in items if any(value.sku for value in values_of(item.problem, item.action))]
+    order_ids = [item.order_id for item in with_goods if item.order_id]
     data = {
         "kind": kind,
         "counts": query.counts(),
@@ -33,7 +34,7 @@ def index(context: RequestContext) -> Page:
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
         "shop_numbers": context.runtime.queries.orders.shop_numbers(item.order_id for item in items if item.order_id),
         "product_names": product_names(context, [item.problem + item.action for item in items]),
-        "line_names": context.runtime.queries.products.names_in_orders(item.order_id for item in with_goods),
+        "line_names": context.runtime.queries.products.names_in_orders(order_ids),
         "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }

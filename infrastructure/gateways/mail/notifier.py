@@ -13,7 +13,7 @@ label's email, and is sent on its own if that email is late or fails.
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import timedelta, tzinfo
+from datetime import datetime, timedelta, tzinfo
 
 from msgspec.structs import replace
 
@@ -66,6 +66,8 @@ class SmtpNotifier:
             facts["return_address"] = _format_address(address)
         details = request.details
         facts |= {name: Text(*parts) for name, parts in details.fact_parts}
+        if "requested_at" in facts:
+            facts["requested_at"] = datetime.fromisoformat(facts["requested_at"]).astimezone(self.zone).isoformat()
         if details.due:
             facts |= self._payment_variables(request.order_id, details.due)
         if details.approval and self._has_custom_return_emails(facts):

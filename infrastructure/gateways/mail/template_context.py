@@ -32,6 +32,7 @@ _RETURNS: tuple[Variables, ...] = tuple(
 )
 
 _RETURN_EMAILS: Mapping[str, tuple[Variables, ...]] = {
+    "return_requested": tuple({**facts, "requested_at": "2027-01-15T12:00:00+01:00"} for facts in _RETURNS),
     "return_approved": _RETURNS,
     "return_rejected": _RETURNS,
     "return_label": _RETURNS,
@@ -95,8 +96,9 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
         values["amount"] = amount(int(facts["amount"]), facts["currency"], locale_)
     if "amount_due" in facts:
         values["amount_due"] = amount(int(facts["amount_due"]), facts["currency"], locale_)
-    if facts.get("deadline"):
-        values["deadline"] = format_deadline(datetime.fromisoformat(facts["deadline"]), locale_)
+    for name in ("deadline", "requested_at"):
+        if facts.get(name):
+            values[name] = format_deadline(datetime.fromisoformat(facts[name]), locale_)
     if "tracking" in facts:
         carrier = one_line(facts.get("carrier", ""))
         values["carrier"] = common_carrier_name(carrier)

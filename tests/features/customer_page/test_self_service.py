@@ -49,7 +49,7 @@ def test_the_page_shows_the_prices_and_the_return_rules_without_the_postal_code(
     page = visitor.get()
     assert "cup x 2 €6.66 Teapot x 1 €30.00" in page
     assert "Cancelled cup x 1 €3.34 Order total Items €40.00 Cancelled -€3.34 Shipping €4.99 Total €41.65" in page
-    assert "return period is 30 days from the day you receive an item. Please request your return before" in page
+    assert "return period is 30 days from the day you receive an item. Please request your return on or before" in page
     assert pipeline.client.get_order("o1").captured == 4165
 
 

@@ -281,7 +281,7 @@ def test_file_previews_write_nothing_and_match_the_real_run(shop, database, cli,
     for _ in range(100):  # enough events for the next reader to save a snapshot
         shop.receive("pot", 1)
     shop.store.sql("DELETE FROM stock_snapshots RETURNING 1")
-    (tmp_path / "in.csv").write_text("warehouse,sku,quantity\nnorth,pot,5\n")
+    (tmp_path / "in.csv").write_text("warehouse,sku,quantity,Name\nnorth,pot,5,Teapot\n")
     (tmp_path / "lost.csv").write_text("warehouse,sku,quantity,reason\nnorth,cup,-18,broken\n")
     (tmp_path / "orders.csv").write_text("order_id,line,quantity\no1,2,1\n")
     before, loss = stored(shop), "write off 18 x cup at north, replan 1 order"
@@ -290,7 +290,9 @@ def test_file_previews_write_nothing_and_match_the_real_run(shop, database, cli,
     assert loss in cli("stock adjust --file lost.csv --key k --dry-run").stderr
     assert stored(shop) == before
 
+    assert shop.store.product_catalog.names(["pot"]) == {}
     cli("stock receive --file in.csv --delivery d")
+    assert shop.store.product_catalog.names(["pot"]) == {"pot": "Teapot"}
     assert loss in cli("stock adjust --file lost.csv --key k").stderr
     assert (shop.stock("cup").on_hand, shop.stock("pot").on_hand) == (2, 125)
     catch_up(database)

@@ -3,6 +3,7 @@
 import json
 from datetime import timedelta
 from types import SimpleNamespace
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -149,6 +150,23 @@ def test_an_email_service_gets_both_messages_with_their_usual_keys_and_facts(shi
         ("o1:notify:0:4000011", "return_approved", facts),
         ("o1:notify:0:4000014", "return_label", facts),
     ]
+
+
+def test_a_request_is_confirmed_with_its_time_in_the_shops_zone_but_a_return_by_staff_is_not(shipped):
+    shipped.submit(order_id="o2", letters=("return_requested",), person=shipped.view("o1").placed.person)
+    shipped.ship("o2")
+    with mail_server_of(shipped, time_zone="Asia/Tokyo") as server:
+        shipped.do(c.CreateReturn("o1", approve=False))  # placed before the email was turned on
+        shipped.do(c.CreateReturn("o2", lines={2: 1}))
+        shipped.handler.execute(c.CreateReturn("o2", lines={1: 2}, approve=False), actor="storefront")
+        shipped.store.clock.advance(timedelta(hours=1))
+        shipped.do(c.RejectReturn("o2", number=2))  # before the confirmation is sent
+    [email] = (
+        email for email in server.messages if "have received" in email["Subject"] or "anfrage" in email["Subject"]
+    )
+    at = shipped.view("o2").returns.require(2).opened.at.astimezone(ZoneInfo("Asia/Tokyo"))
+    assert f"On {at:%B} {at.day}, {at.year}, {at:%-I:%M}\u202f{at:%p} (UTC+09:00), we received" in text_of(email)
+    assert "- 2 x cup" in text_of(email)
 
 
 def test_the_email_about_an_exchange_names_the_new_product(stocked, inbox):

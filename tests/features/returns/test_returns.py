@@ -1,7 +1,8 @@
 """Test a customer return from the request to the refund."""
 
 from contextlib import closing
-from datetime import timedelta
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -11,6 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from tests.kit.orders import eur
 from tests.kit.payments.scenario import Scenario
@@ -67,18 +69,32 @@ def test_a_recent_parcel_does_not_reopen_the_window_of_an_older_one(stocked, ret
         stocked.do(c.CreateReturn("o1", lines={1: 1}))
 
 
+@pytest.mark.parametrize(
+    ("zone", "delivered_at", "days", "end"),
+    [
+        ("Europe/Berlin", "2026-12-29T09:30Z", 14, "2027-01-12T23:59:59.999999+01:00"),
+        ("Europe/Berlin", "2026-12-29T23:30Z", 14, "2027-01-13T23:59:59.999999+01:00"),  # already the next day there
+        ("America/New_York", "2027-03-02T02:00Z", 14, "2027-03-15T23:59:59.999999-04:00"),  # the clocks change
+        ("Europe/Berlin", "2026-12-29T09:30Z", 0, "2026-12-29T09:30Z"),
+    ],
+)
+def test_the_window_ends_at_the_end_of_the_shops_day(zone, delivered_at, days, end):
+    window = ReturnWindow(days=days, zone=ZoneInfo(zone))
+    assert window.end(datetime.fromisoformat(delivered_at)) == datetime.fromisoformat(end)
+
+
 def test_the_deadline_of_a_line_is_that_of_its_oldest_unit_that_can_still_be_returned(stocked):
     def state(now):
         view = stocked.view("o1")
         return dict(units_within_window(view, window, now)), return_deadlines(view, window, now)
 
-    window = timedelta(days=30)
+    window = ReturnWindow(days=30)
     stocked.submit()
     stocked.ship(lines={1: 1})
     stocked.store.clock.advance(timedelta(days=10))
     stocked.ship(lines={1: 2})
     stocked.ship(outcome=None)
-    first, second = (stocked.view("o1").fulfillments[number].delivered_at + window for number in (1, 2))
+    first, second = (window.end(stocked.view("o1").fulfillments[number].delivered_at) for number in (1, 2))
     assert state(first) == ({1: 3, 2: 1}, {1: first})
     assert state(first + timedelta.resolution) == ({1: 2, 2: 1}, {1: second})
     assert state(second + timedelta.resolution) == ({2: 1}, {})

@@ -592,7 +592,7 @@ SHAPES_3: dict[str, dict[str, Any]] = {
     **{name: {**SHAPES_2[name], "name": "text"} for name in ("HoldPlaced", "HoldReleased")},
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "CancellationRequested": {**SHAPES_2["CancellationRequested"], "is_stock_checked?": "flag"},
-    "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
+    "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed", "return_requested"}]},
 }
 SHAPES_4: dict[str, dict[str, Any]] = {
     "LabelPurchased": {**SHAPES_3["LabelPurchased"], "paper_forms?": "count"},

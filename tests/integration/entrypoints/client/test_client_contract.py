@@ -347,7 +347,7 @@ def test_an_exchange_links_the_return_and_its_replacement_order(client, shop, da
     drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
     before = client.get_order("1")
     assert [line.returnable for line in before.lines] == [line.quantity for line in before.lines]
-    assert timedelta(days=29) < before.return_deadline - before.placed_at < timedelta(days=31)
+    assert timedelta(days=29) < before.return_deadline - before.placed_at < timedelta(days=32)
     number = client.execute(commands.CreateReturn("1", lines={1: 1}, warehouse="MAIN")).effect.return_number
     assert client.get_order("1").lines[0].returnable == before.lines[0].quantity - 1
     exchange = commands.ReceiveReturn("1", number=number, restock=False, resolution="replace", skus={1: "pot"})

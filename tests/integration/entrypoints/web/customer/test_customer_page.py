@@ -240,7 +240,7 @@ def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
         visitor.get(),
     )
     site.do(c.ReceiveStock("MAIN", "CUP", 5, delivery="D-1"))
-    assert re.search("request your return before.*SET Up to 2", visitor.unlock())
+    assert re.search("request your return on or before.*SET Up to 2", visitor.unlock())
     for lines in ({"line_2": 0}, {"line_2": "x"}, {"line_2": -1}, {"line_2": 3}, {"line_3": 1}, {"line_9": 1}):
         visitor.post("return", reason="other", **lines)
         assert visitor.response.status_code in {409, 422}
