@@ -1,5 +1,6 @@
 """A routine day with 300 orders, played in the dashboard by a member of staff with the operate role."""
 
+import json
 from collections import Counter, defaultdict
 
 import pytest
@@ -38,6 +39,7 @@ def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention
     with smtp_server() as mail:
         settings = {
             "ORDERWRIGHT_SHOW_PERSONAL_DATA": "true",
+            "ORDERWRIGHT_PRODUCTS": json.dumps({sku: {"name": name} for sku, name in NAMES.items()}),
             "ORDERWRIGHT_TIME_ZONE": "Europe/Berlin",
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
             "ORDERWRIGHT_MAIL_FROM": "Shirts <orders@shop.example>",
