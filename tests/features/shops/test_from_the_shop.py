@@ -10,9 +10,7 @@ from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.projections.order_summary import project
 from orderwright.commands import CancelOrder, ChangeAddress, ReleaseOrder, SettleMoneyOwed
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.domain.process.payments.balance import balance
-from orderwright.domain.process.shops.attention import conflict_items
 from orderwright.domain.values import Address
 from orderwright.imports import from_woocommerce
 from tests.kit.shop.connected import STAFF
@@ -190,16 +188,6 @@ def test_a_refund_of_cancelled_units_gets_an_email_unless_the_shop_sends_them(co
     shop.fake.refund(order, {"CUP": 1})
     shop.settle()
     assert shop.emails().count("refunded") == emails
-
-
-def test_the_advice_releases_first_until_the_refunds_reach_the_price_of_a_unit(connect_in_memory):
-    shop = connect_in_memory(settings=STAFF)
-    order = shop.order({"CUP": 2})  # EUR 9.95 each
-    for _ in range(2):
-        shop.fake.refund(order, amount=500)
-        shop.settle()
-    first_actions = [item.actions[0].name for item in conflict_items(shop.view(order))]
-    assert first_actions == [ActionName.RELEASE_HOLD, ActionName.CANCEL_ORDER]
 
 
 def test_a_shipment_in_the_shop_ships_a_staff_parcel_and_holds_any_other_order(connect):

@@ -488,3 +488,4 @@ def test_small_refunds_stop_an_order_only_once_they_could_pay_for_a_unit(connect
     shop.fake.refund(order, amount=405)
     shop.settle()
     assert shop.problems() == ["EUR 4.05 was refunded in the shop, but the refund does not say for which goods"]
+    assert shop.items()[0].actions[0].name == "cancel_order"

@@ -51,7 +51,7 @@ def test_a_completion_holds_the_rest_after_an_earlier_conflict(connect):
     order = shop.order({"CUP": 1, "JUG": 1})
     shop.settle()
     assert shop.shipped(order) == {"CUP": 1}
-    shop.fake.refund(order, amount=100)
+    shop.fake.refund(order, amount=995)
     shop.settle()
     shop.execute(ReleaseOrder, order, name="shop-1")
     shop.fake.ship(order)
