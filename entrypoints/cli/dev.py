@@ -267,6 +267,8 @@ def _report_status(
     cli: Cli, runtime: "Runtime", stopper: Stopper, links: "CustomerLinks | None", *, headless: bool
 ) -> None:
     """Print the order counts by stage whenever they change, and the sample order's link once, until shutdown."""
+    from orderwright.application.engine.loaded_order import view_of
+
     last = ""
     while not stopper.wait(REPORT_INTERVAL_S):
         if headless:
@@ -278,6 +280,6 @@ def _report_status(
                 cli.echo(line)
             last = line
             if links and (events := runtime.queries.event_log.read_orders([str(SAMPLE_ORDER["order_id"])])):
-                placed = events[0].event
-                cli.echo(f"The customer's page of {placed.order_id}: {links.url(placed.order_id, placed.person.owner)}")
+                view = view_of(events[0].event.order_id, events)
+                cli.echo(f"The customer's page of {view.order_id}: {links.url(view.order_id, view.link_holder())}")
                 links = None

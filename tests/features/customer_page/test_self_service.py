@@ -34,6 +34,16 @@ def test_a_customer_needs_the_postal_code_to_see_the_address_and_to_request_a_re
     assert requested.order_id == "o1"
 
 
+def test_a_new_email_address_replaces_the_link(pipeline, visitor):
+    visitor.unlock("10115")
+    pipeline.client.execute(c.ChangeContact("o1", phone="030 55501234"))
+    assert "Teapot" in visitor.get()
+    pipeline.client.execute(c.ChangeContact("o1", email="right@example.com"))
+    assert visitor.http.get(visitor.url).status_code == 404
+    visitor.url = pipeline.client.get_order("o1", personal_data=True).status_url
+    assert "Teapot" in visitor.get()
+
+
 def test_a_customer_cancels_an_order_that_has_not_shipped(pipeline, visitor):
     visitor.unlock("10115")
     visitor.post("cancel")

@@ -9,7 +9,7 @@ from orderwright import commands as c
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.orders.emails import order_emails
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.outside import CustomerNotified, Refused
+from orderwright.domain.outside import BuyLabel, CustomerNotified, Refused
 from tests.kit.orders import BERLIN
 from tests.kit.shop.shop import STAFF_SHIP, Shop
 
@@ -127,6 +127,38 @@ def test_replacements_follow_the_correction_of_a_closed_order(shop, mail):
     shop.do(c.ResendEmail("o1", number=2))
     assert (mail.received[-1].order_id, mail.addressed()[-1]) == ("o1", ("parcel_shipped", RIGHT))
     assert shop.violations() == []
+
+
+def test_a_new_phone_number_waits_for_a_label_request_and_is_on_later_labels(shop):
+    def refuse_correction():
+        with pytest.raises(CommandRefused, match="has no result yet"):
+            shop.handler.execute(correct, actor="staff")
+        refusals.append(correct)
+
+    correct, refusals = c.ChangeContact("o1", phone="030 222222"), []
+    shop.world.after_call[BuyLabel] = refuse_correction
+    shop.order(CUP, phone="030 111111")
+    assert refusals
+    assert "keeps its phone number" in shop.do(correct).notice
+    shop.ship()
+    shop.do(c.CreateReturn("o1", label=True))
+    labels = [request.person for request, _ in shop.world.requests(BuyLabel)]
+    assert [shop.world.key_store.decrypt_person(label).phone for label in labels] == ["030 111111", "030 222222"]
+
+
+def test_the_link_of_a_correction_that_a_restore_lost_stays_revoked(mail):
+    with closing(Shop.with_backups(structs.replace(STAFF_SHIP, letters=("placed",)))) as shop:
+        shop.world.services.mail.notify = mail.notify
+        shop.use(shop.world.services.gateways(), LINKS)
+        shop.order(CUP, email=TYPO)
+        backup = shop.back_up()
+        shop.do(c.ChangeContact("o1", email="another.typo@example.com"))
+        shop.do(c.ResendEmail("o1", number=1))
+        shop.restore(backup)
+        shop.do(CORRECT)
+        shop.do(c.ResendEmail("o1", number=1))
+        assert [opens(shop, request) for request in mail.received] == [False, False, True]
+        assert len({request.key for request in mail.received}) == 3
 
 
 def test_a_resubmission_and_an_address_change_keep_the_correction(shop):
