@@ -38,6 +38,7 @@ BEGIN
           AND pg_has_role(c.relowner, 'USAGE')
         ORDER BY s.nspname, c.relname
     LOOP
+        EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', names); -- waits for uncommitted names
         EXECUTE format($update$
             UPDATE %s n SET name = ''
             WHERE n.name <> '' AND (

@@ -1,6 +1,7 @@
 """The names of products: their read model, the search for SKUs, and the lines that edits and exchanges add."""
 
 import dataclasses
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import psycopg
@@ -26,6 +27,7 @@ from tests.kit.orders import NOON, an_order, eur
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.shop.pipeline import drive
+from tests.kit.waiting import await_that
 
 ENGRAVED = "Mug, engraved for Greta"
 NAMES = "SELECT sku, name FROM product_names_v1"
@@ -94,6 +96,26 @@ def test_the_migrations_derive_the_names_from_existing_orders_without_erased_or_
             assert connection.execute(BLOCKED_TABLES).fetchall() == []  # so the intake works while it reads all events
     assert dict(execute(database, NAMES)) == LATEST | {"mug": ""}
     assert verify(database, ["overview"]) == []
+
+
+def test_an_erasure_removes_a_name_that_a_projector_has_not_committed_yet(database):
+    engraved = an_order(line("mug", ENGRAVED), order_id="f")
+    events = [("order-f", replace(engraved, person=replace(engraved.person, owner="greta")))]
+    store_events(database, events)
+    execute(database, "INSERT INTO person_keys (owner, master, wrapped) VALUES ('greta', '', 'key')")
+    [(position,)] = execute(database, "SELECT position FROM events")
+    [envelope] = envelopes(events)
+    assert envelope.position == position
+    blocked = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+
+    with ThreadPoolExecutor() as pool, psycopg.connect(database) as projector:
+        READ_MODELS["overview"].apply(PostgresRowStore(projector), [envelope])
+        erasure = pool.submit(execute, database, "UPDATE person_keys SET wrapped = NULL, erased_at = now()")
+        await_that(lambda: erasure.done() or execute(database, blocked))
+    erasure.result()
+
+    assert execute(database, NAMES) == [("mug", "")]
+    assert execute(database, "SELECT name FROM product_languages_v1") == [("",)]
 
 
 def test_staff_find_a_sku_by_its_name_in_any_language_and_see_the_one_in_the_shops(database, make_runtime):
