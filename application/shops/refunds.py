@@ -53,6 +53,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         if new_refund.amount > itemized and is_before_shipping and _may_cover_a_unit(draft.view, unexplained):
             draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
     _check_earlier_refunds(draft, order)
+    _check_overpayment(draft, order)
 
 
 def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
@@ -135,6 +136,21 @@ def _check_earlier_refunds(draft: Draft, order: OrderSnapshot) -> None:
     is_in_doubt = _wrongly_itemized(draft, order) and recorded.unexplained_refunds() and can_still_ship(draft.view)
     if is_in_doubt and not any(conflict.is_payment_in_doubt for conflict in recorded.conflicts):
         draft.conflict("an earlier refund in the shop does not say for which goods", is_payment_in_doubt=True)
+
+
+def _check_overpayment(draft: Draft, order: OrderSnapshot) -> None:
+    """Report a payment for goods that the shop added and removed again, and that never became part of the order."""
+    view = draft.view
+    if (
+        order.received is None
+        or view.has_unshipped_goods()
+        or view.process.shop.unresolved()
+        or order.status != "completed"
+    ):
+        return
+    expected = view.placed.settled_elsewhere() + draft.new_read.surplus + max(0, draft.new_read.total_difference)
+    if order.received - order.refunded - order.pending_refunds > expected + rounding_tolerance(view):
+        draft.conflict("the customer has paid the shop more than the order costs; refund the rest there", once=True)
 
 
 def _wrongly_itemized(draft: Draft, order: OrderSnapshot) -> int:

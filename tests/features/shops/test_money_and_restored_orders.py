@@ -489,3 +489,15 @@ def test_small_refunds_stop_an_order_only_once_they_could_pay_for_a_unit(connect
     shop.settle()
     assert shop.problems() == ["EUR 4.05 was refunded in the shop, but the refund does not say for which goods"]
     assert shop.items()[0].actions[0].name == "cancel_order"
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_payment_for_a_late_addition_that_staff_remove_again_is_listed(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = delivered(shop, {"CUP": 1})
+    shop.fake.set_quantity(order, "TEA", 3)
+    shop.fake.pay(order)
+    shop.settle()
+    shop.fake.set_quantity(order, "TEA", 0)
+    shop.settle()
+    assert shop.problems() == ["The customer has paid the shop more than the order costs; refund the rest there"]
