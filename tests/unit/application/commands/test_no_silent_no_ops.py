@@ -44,6 +44,8 @@ INTERNAL = {
     "SyncShopOrder": "Its data is the shop's order, and `tests/features/shops` checks that each change there has an effect.",
     "AcceptShopLines": "It needs a connected shop, so `test_pending_differences.py` repeats it with other data.",
     "_AdjustForCounter": "It is `AdjustStock` with a precondition.",
+    "AdjustAsTyped": "It is `AdjustStock` without the check for packed parcels.",
+    "SetTracking": "Only the shop connector sends it, and `test_following_stock.py` repeats it with other quantities.",
     "_FinishReturn": "Only the shop connector sends it, and its data is the state of the return.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
