@@ -27,7 +27,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderClosed, Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from orderwright.domain.returns import ReturnEvent, ReturnReason, ReturnStatus
@@ -140,7 +139,7 @@ class CustomerOrders:
 
     def gets_label(self, order: OpenedOrder) -> bool:
         """Return whether a return from this page gets a prepaid label once it is approved."""
-        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
+        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != "manual"
         return self.settings.customer_return_labels and has_carrier
 
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:

@@ -56,3 +56,13 @@ def test_without_labels_only_personalized_goods_and_a_request_after_a_rejection_
     pipeline.client.execute(c.RejectReturn("o1", number=3))
     visitor.post("return", line_1=1, form=4)
     assert [status for status, _ in returns(pipeline)] == ["approved", "approved", "rejected", "requested"]
+
+
+@pytest.mark.parametrize(
+    "orderwright_settings", [{"carrier_service": "manual", "warehouse_service": "manual"}], indirect=True
+)
+def test_a_shop_with_manual_labels_neither_promises_nor_orders_a_return_label(pipeline, visitor):
+    pipeline.client.execute(c.ShipParcel("o1", tracking="T"))
+    assert "prepaid label" not in visitor.get()
+    assert "Your label" not in visitor.post("return", line_1=1, form=1)
+    assert returns(pipeline) == [("approved", False)]
