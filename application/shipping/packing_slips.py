@@ -49,7 +49,7 @@ def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:
         if settings.customer_templates is None:
             raise
         # The error's text can quote the customer's data.
-        log.warning("packing slips use the built-in template; run `orderwright doctor`", error=type(error).__name__)
+        log.warning("packing slips use the built-in template; run `orderwright doctor`", reason=type(error).__name__)
         return _render(slips, settings, None)
 
 

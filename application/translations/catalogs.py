@@ -91,7 +91,7 @@ def load_catalogs(settings: Settings) -> Catalogs:
     """Load the catalogs, and log the problems of the shop's files."""
     own, problems = read_directory(settings.customer_translations)
     for problem in problems:
-        log.warning("a catalog has an error, so texts fall back", problem=str(problem))
+        log.warning("a catalog has an error, so texts fall back", reason=str(problem))
     return Catalogs(language=settings.mail_language, own=own)
 
 
