@@ -364,6 +364,10 @@ def _reject_unknown(layer: Mapping[str, Any], origin: str) -> None:
 def _format_error(error: Mapping[str, Any], origins: Mapping[str, str]) -> str:
     name = ".".join(str(part) for part in error["loc"])
     origin = origins.get(str(error["loc"][0]), "?") if error["loc"] else "?"
+    key = name.removesuffix(".[key]").rpartition(".")[2]
+    is_unknown_key = error["type"] == "extra_forbidden" or name.endswith(".[key]")
+    if is_unknown_key and key in Settings.model_fields:
+        return f"{name.removesuffix('.[key]')} ({origin}): move {key} above the first [table] header"
     if error["type"] == "string_pattern_mismatch":
         field = next(part for part in reversed(error["loc"]) if isinstance(part, str))
         return f"{name} ({origin}): must be {_EXPECTED_FORMATS.get(field, 'in the documented format')}"

@@ -109,6 +109,14 @@ def test_unknown_setting_suggests_the_closest_name(tmp_path: Path) -> None:
         load(environment={}, file=path)
 
 
+@pytest.mark.parametrize("table", ["customer_legal_links", "ship_from.MAIN"])
+def test_a_setting_below_a_table_header_gets_the_advice_to_move_it(tmp_path: Path, table: str) -> None:
+    path = tmp_path / "o.toml"
+    path.write_text(f'[{table}]\ncustomer_translations = "texts"\n')
+    with pytest.raises(Misconfigured, match=r"move customer_translations above the first \[table\] header"):
+        load(environment={}, file=path)
+
+
 def test_unrelated_prefixed_variables_are_ignored() -> None:
     environment = {"PATH": "/bin", "ORDERWRIGHT_SERVICE_HOST": "10.0.0.1", "ORDERWRIGHT_REQUIRE_RABBITMQ": "1"}
     assert load(environment=environment)[0] == DEFAULTS
