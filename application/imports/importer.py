@@ -25,7 +25,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced, OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.process.core.events import ShopChange
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 from orderwright.domain.streams import require_order_id
 
 _OTHER_SHOP = FieldError(
@@ -134,17 +134,22 @@ class Importer:
         is_comparable = submission.currency == placed.total.currency or not submission.cash_on_delivery
         if not is_comparable or placed.cash_on_delivery in {0, submission.cash_on_delivery}:
             return False
-        return can_still_ship(self.handler.load_order(placed.order_id).view)
+        view = self.handler.load_order(placed.order_id).view
+        return can_still_ship(view) or not has_shipped(view)
 
     def _flag(self, command: FlagShopChange, tally: Tally) -> None:
         result = self.handler.execute(command, actor="import")
         if not result.applied:
             return
-        recorded = self.handler.load_order(encode_id(command.order_id)).view.process.shop_changes
-        if any(event.needs_review for event in recorded if event.change is command.change):
+        view = self.handler.load_order(encode_id(command.order_id)).view
+        if any(event.needs_review for event in view.process.shop_changes if event.change is command.change):
             advice = "see `orderwright attention list --kind shop_change`"
         elif HoldPlaced.__name__ in result.events:
             advice = "its replacement is on hold; see `orderwright attention list --kind hold`"
+        elif view.placed.cash_on_delivery and not has_shipped(view):
+            advice = (
+                "the customer may have paid for cancelled goods; see `orderwright attention list --kind money_owed`"
+            )
         else:
             return
         tally.flagged += 1

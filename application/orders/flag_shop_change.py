@@ -8,6 +8,8 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.events import ShopChange, ShopChangeDetected
+from orderwright.domain.process.payments.balance import outside_account
+from orderwright.domain.process.payments.cash_on_delivery import MAY_SHOW_PAYMENT
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, needs_review
 
@@ -20,6 +22,8 @@ class FlagShopChange(OrderCommand):
     an order as fulfilled after Orderwright ships it.
 
     If the shop issued a refund after all goods had shipped, the change is recorded but not added to the list.
+    After an edit or a refund of a cancelled cash on delivery order, the customer may have paid, so its amount is listed
+    as money owed.
 
     After a refund or cancellation in the shop, Orderwright holds any unshipped replacement orders. To refund or
     exchange a return of this order later, you must pass `earlier_refunds` to the command that settles it.
@@ -45,7 +49,8 @@ class FlagShopChange(OrderCommand):
         is_known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
         is_for_review = needs_review(view, self.change)
         is_refund_after_shipping = self.change.suggests_refund and has_shipped(view)
-        if is_known or not (is_for_review or is_refund_after_shipping):
+        may_create_debt = self.change in MAY_SHOW_PAYMENT and outside_account(view).uncollected > 0
+        if is_known or not (is_for_review or is_refund_after_shipping or may_create_debt):
             return ()
         by = context.actor
         now = context.now

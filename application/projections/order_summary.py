@@ -2,7 +2,8 @@
 
 `paid` and `returned` are those of the order's balance. Computing a balance needs the order's whole history, which is
 too slow for every event. So the handlers add up the routine payments. From an order's first other event about money,
-such as a refund, `project` reads the balance whenever it may have changed.
+such as a refund, `project` reads the balance whenever it may have changed. Cash on delivery is never
+routine, because the amount that the customer pays depends on the goods that ship.
 """
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
@@ -19,7 +20,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process.core.events import MoneyOwedSettled
+from orderwright.domain.process.core.events import MoneyOwedSettled, ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.streams import fulfillment_number
@@ -109,6 +110,8 @@ def project(
                 rows[subject].is_payment_routine = False
                 stale_balances.add(subject)
             _apply(rows[subject], envelope)
+        if kind in _CASH_ON_DELIVERY_EVENTS and not rows[subject].is_payment_routine:
+            stale_balances.add(subject)
     for view in load_views(sorted(stale_balances)) if stale_balances else ():
         money = balance(view)
         rows[view.order_id].paid = money.paid
@@ -226,7 +229,7 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         paid=placed.settled_elsewhere(),
         returned=0,
         payment_phase="none",
-        is_payment_routine=True,
+        is_payment_routine=not placed.cash_on_delivery,
     )
 
 
@@ -579,5 +582,9 @@ _BALANCE_EVENTS = frozenset[type[Any]](
     *(payments.AuthorizationExpiryEstimated, payments.AuthorizationExpiryWarned),
 }
 """The events that can change what the customer has paid or got back."""
+_CASH_ON_DELIVERY_EVENTS = frozenset[type[Any]](
+    {orders.LinesCancelled, orders.AssignmentExtended, parcels.SentAnyway, ShopChangeDetected}
+)
+"""The other events that can change how much cash on delivery counts as paid."""
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_BALANCE_EVENTS, *_CHANGES, *_PARCEL_CHANGES})
 _PAYLOAD_IGNORED = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

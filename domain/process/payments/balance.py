@@ -6,7 +6,8 @@ order's currency. The money is in two accounts, because Orderwright can move onl
 - **The gateway** has the captures for parcels, a "prepayment" that the checkout captured, and "credit": captures that
   staff made at the provider, the payments for edits, and a checkout payment that was rejected for its wrong amount.
 - **Outside** is what was paid by gift card, by transfer or in a connected shop. It pays for the first goods, so a
-  cancellation frees the gateway's money first. Staff or the connected shop pay it back.
+  cancellation frees the gateway's money first. Staff or the connected shop pay it back. Cash on delivery that no
+  parcel collects is neither paid nor owed.
 
 Money goes back for one of three purposes:
 
@@ -38,6 +39,7 @@ from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.payment.surcharge import capture_id, is_capture_id
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import capture_amounts as values
+from orderwright.domain.process.payments.cash_on_delivery import never_collected
 from orderwright.domain.values import Money
 
 
@@ -69,6 +71,7 @@ class OutsideAccount(Struct, frozen=True, kw_only=True):
     unused: int  # it exceeds the price of the goods
     approved: int  # refunds for goods that it has paid for
     settled: int  # the part of those two that is recorded as repaid
+    uncollected: int = 0  # cash on delivery for cancelled goods; the customer never pays it, so it is not in `unused`
 
     @property
     def debt(self) -> int:
@@ -168,7 +171,7 @@ def balance(view: OrderView) -> Balance:
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=gateway.received,
-        elsewhere=tuple(_payments_elsewhere(view)),
+        elsewhere=tuple(_payments_elsewhere(view, outside)),
         refunded=gateway.refunded,
         repaid=gateway.repaid - _settled_but_unpaid(view) + _repaid_outside(view, outside),
         lost=gateway.lost,
@@ -230,18 +233,27 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     price = max(0, values.gross_value(placed, units) - sum(money.amount for money in view.payment.settled.values()))
     if not values.incurs_fees(placed, units):  # the order no longer charges the shipping, which may be refunded already
         price += sum(min(refund.shipping, refund.amount.amount) for refund in view.process.outside_refunds)
+    unused = max(0, placed.settled_elsewhere() - price)
+    uncollected = never_collected(view, unused)
     return OutsideAccount(
-        unused=max(0, placed.settled_elsewhere() - price),
+        unused=unused - uncollected,
         approved=sum(refund.amount.amount for refund in view.process.outside_refunds),
         settled=view.process.settled.get("outside", 0),
+        uncollected=uncollected,
     )
 
 
-def _payments_elsewhere(view: OrderView) -> Iterator[SettledElsewhere]:
+def _payments_elsewhere(view: OrderView, outside: OutsideAccount) -> Iterator[SettledElsewhere]:
     """Yield the payments outside the gateway. What a connected shop settled without a refund was never paid."""
     read = view.process.shop.last_read
     never_paid = max(0, view.process.settled_by_connector - read.explained) if read else 0
-    for part in () if view.process.shop.is_unpaid() else view.placed.settled:
+    parts = view.placed.settled
+    if outside.uncollected:
+        # The order does not say which part is cash on delivery. It is taken to be the last one with the closest amount.
+        never_paid = outside.uncollected
+        last_first = reversed(parts)
+        parts = tuple(sorted(last_first, key=lambda part: abs(part.amount - view.placed.cash_on_delivery)))
+    for part in () if view.process.shop.is_unpaid() else parts:
         if part.amount > never_paid:
             yield SettledElsewhere(by=part.by, amount=part.amount - never_paid)
         never_paid = max(0, never_paid - part.amount)

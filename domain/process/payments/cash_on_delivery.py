@@ -7,15 +7,20 @@ be derived from the order, the result gives the reason instead of an amount.
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
 from orderwright.domain.process.shops.changes import was_imported_unpaid
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units, by_line
+
+MAY_SHOW_PAYMENT = frozenset({ShopChange.EDITED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED})
+"""The changes after which the customer may have paid in the shop. An import reports a payment as an edit."""
 
 
 class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
@@ -65,6 +70,36 @@ def amount_to_collect(view: OrderView, number: int) -> Money | None:
     return payment.amount if payment else None
 
 
+def never_collected(view: OrderView, unused: int) -> int:
+    """Return the part of the `unused` outside money that is cash on delivery, and that no parcel collects.
+
+    It is 0 if the customer may have paid anyway, so that a person decides. A connected shop reports the payment itself.
+    """
+    if not view.placed.cash_on_delivery or view.process.shop.last_read:
+        return 0
+    may_have_paid_in_shop = any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
+    has_shipped_cancelled_goods = any(parcel.sent_report for parcel in view.fulfillments.values())
+    if may_have_paid_in_shop or has_shipped_cancelled_goods:
+        return 0
+    return min(view.placed.cash_on_delivery, max(0, unused - _paid_late(view)))
+
+
+def _paid_late(view: OrderView) -> int:
+    """Return the outside payments that may have followed a shipment, whose parcel then collected its full amount."""
+    departures = _departures(view)
+    late = 0
+    for edit in view.order.edits:
+        if edit.request.paid_by and edit.applied_at and departures and min(departures) <= edit.applied_at:
+            late += edit.request.due
+    if view.order.has_late_payment:
+        late += sum(part.amount for part in view.placed.settled if part.by == "elsewhere")
+    return late
+
+
+def _departures(view: OrderView) -> list[datetime]:
+    return [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at and parcel.warehouse()]
+
+
 def _is_paid_in_shop(view: OrderView) -> bool:
     """Return whether the connected shop has received the payment. After a partial one, its status is `unpaid`."""
     read = view.process.shop.last_read
@@ -105,7 +140,7 @@ def _may_have_moved_advance_payment(view: OrderView) -> bool:
     """Return whether an edit may have changed the share of a parcel that had already collected its amount."""
     if view.placed.cash_on_delivery >= view.placed.total.amount:
         return False
-    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at and parcel.warehouse()]
+    departures = _departures(view)
     edits = [edit.applied_at for edit in view.order.edits if edit.applied_at]
     return bool(departures and edits) and min(departures) <= max(edits)
 

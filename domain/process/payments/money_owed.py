@@ -47,9 +47,10 @@ def money_owed(view: OrderView) -> list[Item]:
     if outside > 0 and is_left_to_connector(view):
         items.append(_refunding_item(view, outside))
     elif outside > 0:
-        names = " / ".join(part.by for part in view.placed.settled if part.by != "elsewhere")
+        parts = money.elsewhere if outside_account(view).uncollected else view.placed.settled
+        names = " / ".join(part.by for part in parts if part.by != "elsewhere")
         ways = [f"by {names}"] if names else []
-        if any(part.by == "elsewhere" for part in view.placed.settled):
+        if any(part.by == "elsewhere" for part in parts):
             ways.append("elsewhere")
         means = "" if read else f" (paid {' and '.join(ways)})"
         cause = f"to the customer{means} after a cancellation or refund"

@@ -9,11 +9,19 @@ from hypothesis import strategies as st
 
 from orderwright import commands as c
 from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.queries.point_in_time import order_events
+from orderwright.application.reports.sales import sales_rows
 from orderwright.application.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from orderwright.domain.process.payments.money_owed import money_owed
+from tests.kit.checker.payment_status import payment_columns
+from tests.kit.checker.reference_model import fold
 from tests.kit.orders import order_document
+from tests.kit.reports import ALL_DAYS
 from tests.kit.shop.bundles import SHIPPING
 from tests.kit.shop.shop import Shop
 
@@ -49,6 +57,19 @@ def to_collect(shop, order_id="o1"):
     view = shop.view(order_id)
     payments = {n: payment_on_delivery(view, n) for n, parcel in view.fulfillments.items() if parcel.picking}
     return {n: (p.amount.amount if p.amount else p.kind) if p else 0 for n, p in payments.items()}
+
+
+def paid_and_owed(shop):
+    """Return both amounts of the balance, once the order summary, the checker and the listed items agree with it."""
+    view = shop.view("o1")
+    money = balance(view)
+    summary = fold_order(order_events(shop.store, "o1"))
+    assert (summary.paid, summary.returned) == (money.paid, money.returned)
+    events = [event for event in shop.evidence().events if event.order_id == "o1" and event.category != "stock"]
+    expected = payment_columns(fold("o1", events), events)
+    assert expected == {"paid": summary.paid, "returned": summary.returned, "payment": summary.payment}
+    assert sum(item.amount.amount for item in order_items(view) if item.kind == "money_owed") == money.owed
+    return money.paid, money.owed
 
 
 def test_the_amount_includes_shipping_and_downloads_but_no_gift_card(shop):
@@ -88,8 +109,56 @@ def test_cancelled_units_are_not_collected_and_staff_are_not_told_to_repay_them(
     split_order(shop)
     shop.do(c.CancelOrder("o1", lines={1: 3}))
     assert to_collect(shop) == {2: 3000 + SHIPPING}
-    [owed] = [item for item in order_items(shop.view("o1")) if item.kind == "money_owed"]
-    assert "repay only what the customer has paid" in owed.action
+    assert paid_and_owed(shop) == (3000 + SHIPPING, 0)
+
+
+@pytest.mark.parametrize("gift_card", [0, 700, TOTAL // 2, 3700])
+def test_a_cancelled_order_owes_only_its_gift_card(shop, gift_card):
+    split_order(shop, gift_card=gift_card)
+    owed = shop.do(c.CancelOrder("o1")).effect.owed
+    assert (owed.amount if owed else 0) == gift_card
+    assert paid_and_owed(shop) == (gift_card, gift_card)
+    for item in money_owed(shop.view("o1")):
+        assert "(paid by Gift card)" in item.problem
+        shop.do(c.SettleMoneyOwed("o1", item=item.key, note="credited"))
+    assert paid_and_owed(shop) == (gift_card, 0)
+    assert sum(row.total for row in sales_rows(shop.store, ALL_DAYS)) == 0
+
+
+@pytest.mark.parametrize("reduce", [c.CancelOrder("o1", lines={2: 1}), c.EditOrder("o1", remove={2: 1})])
+def test_a_reduced_order_has_paid_what_its_parcel_collected(shop, reduce):
+    split_order(shop, gift_card=700)
+    assert shop.do(reduce).effect.owed is None
+    shop.ship()
+    assert paid_and_owed(shop) == (1000 + SHIPPING, 0)
+    assert sum(row.paid_elsewhere for row in sales_rows(shop.store, ALL_DAYS)) * 100 == 1000 + SHIPPING
+
+
+@pytest.mark.parametrize("is_flagged_first", [True, False])
+@pytest.mark.parametrize(("change", "owed"), [("cancelled", 0), ("edited", TOTAL), ("refunded", TOTAL)])
+def test_a_cancelled_order_is_owed_if_the_customer_may_have_paid_in_the_shop(shop, change, owed, is_flagged_first):
+    split_order(shop)
+    commands = [FlagShopChange("o1", change=change), c.CancelOrder("o1")]
+    for command in commands if is_flagged_first else reversed(commands):
+        shop.do(command)
+    assert paid_and_owed(shop) == (owed, owed)
+
+
+def test_a_cancelled_parcel_that_shipped_anyway_may_have_collected_its_amount(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert paid_and_owed(shop) == (TOTAL, TOTAL)
+
+
+def test_a_transfer_after_the_first_parcel_is_owed_if_the_rest_is_cancelled(shop):
+    split_order(shop)
+    shop.fill("south", cup=1)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)], paid_by="Bank transfer"))
+    shop.do(c.CancelOrder("o1"))
+    assert paid_and_owed(shop) == (1000 + SHIPPING + 400, 400)
 
 
 @pytest.mark.parametrize("payment", [{"paid_by": "Bank transfer"}, {"payment": "tok_ok"}])

@@ -28,8 +28,25 @@ def _paid(model: OrderModel, events: list[Event]) -> int:
         # A debt that the connector settled without a refund was never paid.
         by_connector = [row for row in _own(events, "MoneyOwedSettled") if row["by"].startswith("shop:")]
         never_paid = max(0, _total(by_connector) - reads[-1].get("explained", 0)) if reads else 0
+        never_paid += 0 if reads else _uncollected(model, events)
         paid += max(0, sum(part["amount"] for part in model.placed.get("settled", [])) - never_paid)
     return paid + sum(model.surcharges.values())
+
+
+def _uncollected(model: OrderModel, events: list[Event]) -> int:
+    """Return the cash on delivery for goods that the order no longer has, unless the customer may have paid it."""
+    on_delivery = int(model.placed.get("cash_on_delivery", 0))
+    changes = {row["change"] for row in _own(events, "ShopChangeDetected")}
+    if not on_delivery or _own(events, "SentAnyway") or changes & {"edited", "refunded", "partially_refunded"}:
+        return 0
+    physical = {parcel.fulfillment_id for parcel in model.parcels.values() if parcel.warehouse}
+    departures = [event.position for event in events if event.type == "HandedOver" and event.subject in physical]
+    later = [event for event in events if departures and event.position > min(departures)]
+    paid_late = sum(row["settled"]["amount"] for row in _own(later, "OrderEdited") if "settled" in row)
+    paid_late += _total(_own(events, "PaidElsewhere"))
+    price = max(0, model.gross_price(model.ordered - model.cancelled) - _total(_own(events, "ParcelSettled")))
+    unused = int(sum(part["amount"] for part in model.placed.get("settled", [])) - price - paid_late)
+    return min(on_delivery, max(0, unused))
 
 
 def _returned(model: OrderModel, events: list[Event]) -> int:

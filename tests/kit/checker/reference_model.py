@@ -190,11 +190,15 @@ class OrderModel:
 
     def price_of_units(self, units: Counter[int]) -> int:
         """Return what the gateway collects for these quantities by line."""
+        price = max(0, self.gross_price(units) - sum(part["amount"] for part in self.placed.get("settled", [])))
+        return int(price - price % self.placed.get("amount_step", 1))
+
+    def gross_price(self, units: Counter[int]) -> int:
+        """Return the price of these quantities by line with shipping and fees, however it is paid."""
         price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in self.placed["lines"])
         if units.keys() & (self.ordered.keys() - self.digital_lines or self.digital_lines):
             price += sum(charge["amount"] for charge in (self.placed["shipping"], *self.placed.get("fees", [])))
-        price = max(0, price - sum(part["amount"] for part in self.placed.get("settled", [])))
-        return int(price - price % self.placed.get("amount_step", 1))
+        return int(price)
 
     def apply(self, event: Event) -> None:
         """Apply an event from any of the order's streams."""

@@ -80,6 +80,17 @@ def test_a_cash_on_delivery_order_is_held_if_a_later_export_shows_it_as_paid(ope
     assert shipments(operator) == []
 
 
+def test_a_cancelled_cash_on_delivery_order_is_owed_only_once_an_export_shows_it_as_paid(operator, submit):
+    unpaid = shopify_rows({"Financial Status": "pending", "Payment Method": "Cash on Delivery (COD)"})
+    submit(unpaid, "--include-unpaid")
+    operator.run("orders cancel '#1051' --reason customer")
+    operator.work()
+    assert submit(unpaid, "--include-unpaid") == {"already_known": 1}
+    assert operator.items() == []
+    assert submit(shopify_rows()) == {"already_known": 1, "flagged": 1}
+    assert [item.kind for item in operator.items()] == ["money_owed"]
+
+
 def test_each_change_is_flagged_once(operator, submit):
     submit(shopify_rows())
     assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1, "flagged": 1}
