@@ -36,7 +36,7 @@ from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelive
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import may_have_box
-from orderwright.domain.process.shipping.printouts import awaits_printing
+from orderwright.domain.process.shipping.printouts import awaits_printing, needs_new_export
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.text import Part, Text, Wording, join
 from orderwright.domain.values import Money
@@ -287,6 +287,8 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         return True
     question = None if reason or not may_have_old_paper(view, number) else question_for_packer(view, number)
     if question:
+        if command.tracking and needs_new_export(view, number):  # the reported number is likely that of the old label
+            single = _single_command(number, command, tracking="<new number>")
         confirm = _run(f"{single} --confirm {question.revision}")
         raise CommandRefused(Text("it has changed, so ", question.instruction(), "; to confirm that, ", confirm))
     if not reason and parcel.needs_repacking():
@@ -306,10 +308,10 @@ def _run(command: str) -> str:
     return Text(Wording(f"run: {command}", "open the parcel"))
 
 
-def _single_command(number: int | str, command: ShipParcel) -> str:
+def _single_command(number: int | str, command: ShipParcel, *, tracking: str = "") -> str:
     arguments = [command.order_id, "--parcel", str(number)]
     if command.tracking:
-        arguments += ["--tracking", command.tracking]
+        arguments += ["--tracking", tracking or command.tracking]
     if command.carrier:
         arguments += ["--carrier", command.carrier]
     return f"orderwright parcels shipped {shlex.join(arguments)}"

@@ -80,7 +80,7 @@ class WarehouseReport(OrderCommand):
             )
         if cancelled and not numbers:
             raise CommandRefused(
-                "the order's parcels were cancelled; if one of them left anyway, specify its number",
+                f"the order's parcels were cancelled: specify which one you mean ({', '.join(map(str, cancelled))})",
                 field="parcel",
                 code="parcel_required",
             )

@@ -141,6 +141,12 @@ class CountHistory:
                 f"the count does not include {format_count(unscanned, 'unit')} on the pick list that nobody scanned "
                 "as packed, so add those that staff had picked and count again"
             )
+        printed = self._unscanned_units(count, at, only_printed=True) if count.packed_included is None else 0
+        if printed:
+            warnings.append(
+                f"printed parcels have {format_count(printed, 'unit')}, so if the count leaves out any that staff had "
+                "picked, add those and count again"
+            )
         changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
         if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
@@ -191,13 +197,13 @@ class CountHistory:
             )
         return units
 
-    def _unscanned_units(self, count: CountStock, at: datetime) -> int:
+    def _unscanned_units(self, count: CountStock, at: datetime, *, only_printed: bool = False) -> int:
         """Return the units that were on the pick list at `at`, and that staff may have picked without recording it."""
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if parcel.picking and parcel.may_be_packed():
+            if parcel.picking and parcel.may_be_packed() and (parcel.printouts or not only_printed):
                 units += max(0, by_sku(parcel.units).get(sku, 0) - by_sku(parcel.packed).get(sku, 0))
         return units
 

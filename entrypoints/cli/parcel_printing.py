@@ -4,12 +4,14 @@ import shlex
 import sys
 from dataclasses import dataclass
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.parcels import app
@@ -85,8 +87,13 @@ def addresses(cli: Cli, options: PrintOptions, *, unprinted: Unprinted = False) 
     return _save(cli, "addresses", options, unprinted=unprinted)
 
 
-def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
-    """Write a printable file. A new file is readable only by its owner, because it contains addresses."""
+def write_document(
+    cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str, keep_earlier: bool = False
+) -> None:
+    """Write a printable file. A new file is readable only by its owner, because it contains addresses.
+
+    With `keep_earlier`, an existing file is renamed instead of overwritten.
+    """
     from orderwright.application.shipping.batch_types import FILE_SUFFIXES
 
     suffix = FILE_SUFFIXES[media_type]
@@ -99,6 +106,10 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
     if str(file) == "-":
         sys.stdout.buffer.write(content)
         return
+    if keep_earlier and file.is_file() and not file.is_symlink() and file.stat().st_size:
+        names = (file.with_stem(f"{file.stem}-{number}") for number in count(1))
+        earlier = file.rename(next(name for name in names if not name.exists()))
+        cli.echo(f"renamed the earlier {file} to {earlier}; delete it once you have used it")
     file.touch(mode=0o600)
     file.write_bytes(content)
     cli.echo(f"wrote {file}")
@@ -136,12 +147,15 @@ def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False
         cli.echo("no file was written" + ("" if batch.skipped else reason))
         return REFUSED  # a script must not go on to print an older file
     try:
-        write_document(cli, batch.content, batch.media_type, options.file, default_name=kind)
+        # The parcels in an earlier file already count as printed, so `--unprinted` would never return them again.
+        write_document(cli, batch.content, batch.media_type, options.file, default_name=kind, keep_earlier=unprinted)
     except (CommandRefused, OSError):
         if unprinted:
             again = shlex.join(word for name in batch.parcels for word in ("--parcel", name))
             cli.echo(f"the parcels already count as printed; to get them, run: orderwright parcels {kind} {again}")
         raise
+    if str(options.file) != "-":
+        cli.echo(f"the file has {format_count(len(batch.parcels), 'parcel')}")
     if batch.forms_left_out:
         left_out = ", ".join(batch.forms_left_out)
         cli.echo(f"the file lacks the paper customs forms of {left_out}; print them with `orderwright parcels forms`")

@@ -68,7 +68,15 @@ def reprint_instruction(view: OrderView, number: int) -> str:
     if any(item.document == "label" for item in old) and _is_label_current(view, number):
         forms = ", and new customs forms" if parcel.paper_forms else ""
         instruction += f"; the new label has the tracking number {parcel.tracking}{forms}"
+    if needs_new_export(view, number):
+        instruction += "; export its address again, and report only the new label's tracking number"
     return instruction
+
+
+def needs_new_export(view: OrderView, number: int) -> bool:
+    """Return whether the carrier's portal has only outdated data of the parcel."""
+    was_exported = any(item.document == "address" for item in old_printouts(view, number))
+    return was_exported and not is_printed(view, number, "address")
 
 
 def reason_to_pull(view: OrderView, number: int) -> str:

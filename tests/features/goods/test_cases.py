@@ -106,7 +106,7 @@ def test_a_ship_complete_order_waits_for_a_missing_unit_and_keeps_its_parcel(sho
 def sent_anyway(shop):
     shop.submit()
     shop.do(c.CancelOrder("o1", reason="customer"))
-    with pytest.raises(CommandRefused, match="if one of them left anyway, specify its number"):
+    with pytest.raises(CommandRefused, match=r"were cancelled: specify which one you mean \(1"):
         shop.do(c.ShipParcel("o1", tracking="T1"))
     assert shop.do(c.ShipParcel("o1", parcel=1, tracking="T1")).effect.unbilled
     assert (on_hand(shop), shop.items(), shop.amounts("captures")) == ([0, 0], ["unbilled-1"], [])

@@ -187,7 +187,8 @@ def test_a_parcel_whose_address_changed_after_the_export_ships_only_once_confirm
     result = CliRunner().invoke(app, arguments, env={"DATABASE_URL": database})
     assert (result.exit_code, reason in result.output) == (4, True)
     review = upload(admin, old)
-    assert reason in text(review)
+    assert "--tracking '<new number>' " in result.output
+    assert f"{reason}; export its address again" in text(review)
     assert "1 of the selected parcels was skipped" in text(confirm(admin, review))
     assert [tracking(shop, "007"), tracking(shop, "-b")] == [None, ("DHL", "003402")]
 
