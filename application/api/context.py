@@ -24,6 +24,7 @@ if TYPE_CHECKING:  # a client imports only the services that it uses
     from orderwright.application.projections.query_interface import ReadModelRouter
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
+    from orderwright.application.shipping.pick_list import PickListQuery
     from orderwright.application.stock.promises import PromiseQuery
     from orderwright.domain.process.core.processing_settings import ReturnWindow
 
@@ -70,6 +71,7 @@ class Backend:
     dead_letters: Callable[[], DeadLetterManager]
     labels: Callable[[], LabelDocuments]
     print_batches: Callable[[], PrintBatchBuilder]
+    pick_list: Callable[[], PickListQuery]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
     can_log_data_access: Callable[[], bool]

@@ -92,6 +92,10 @@ class Parcel(PublicModel):
     """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
     ordered_lines: tuple[Units, ...] = ()
     """The same goods as `lines`, but with bundles instead of their components."""
+    correction: str | None = None
+    """What the packer must do because the parcel changed after it was printed or could have been packed."""
+    reason_to_pull: str | None = None
+    """Why the parcel must not ship although it is printed. `UnpackParcel` clears this and `correction`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -24,6 +24,7 @@ from orderwright.application.projections import order_stages
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.queries.customer import customer_of
 from orderwright.application.returns.queries import return_entry
+from orderwright.application.shipping.packing import question_for_packer
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
@@ -33,6 +34,7 @@ from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.returns import eligibility
+from orderwright.domain.process.shipping.printouts import reason_to_pull
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.values import Units, by_line
 
@@ -191,6 +193,7 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         status = "ready_for_pickup"
     tracking = (parcel.tracking or "") if parcel.is_numbered and status != "cancelled" else ""
     carrier = "" if parcel.carrier == MANUAL else parcel.carrier
+    question = question_for_packer(view, row["number"])
     return Parcel(
         order_id=decode_id(view.order_id),
         number=row["number"],
@@ -203,6 +206,8 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         shipped_at=parcel.left_at,
         pickup=parcel.is_pickup(),
         ordered_lines=_decoded(as_ordered(view.placed.bundles, parcel.units)),
+        correction=str(question.instruction()) if question else None,
+        reason_to_pull=str(reason_to_pull(view, row["number"])) or None,
     )
 
 

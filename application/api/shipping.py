@@ -17,6 +17,7 @@ from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.shipping import commands, packing
 from orderwright.application.shipping.batch_types import PrintBatch, Selection
 from orderwright.domain.errors import NotFound
+from orderwright.domain.id_encoding import encode_id
 
 
 def get_parcel(context: Context, *, order_id: Id, number: Number) -> Parcel:
@@ -44,6 +45,26 @@ def list_parcels(
     after = paginator.start(cursor, tuple[Number, Number]) or (0, 0)
     rows = context.backend.models.on_primary().picking(warehouse=warehouse, after=after, limit=limit + 1)
     return paginator.page(rows, lambda row: (row[2], row[1]), still_waiting)
+
+
+def list_parcels_to_pull(
+    context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
+) -> Page[Parcel]:
+    """List the printed parcels that must not ship, by order ID. Each stays listed until it is unpacked."""
+
+    def still_to_pull(rows: Sequence[tuple[str, int]]) -> Iterator[Parcel]:
+        orders = load_orders(context, [order_id for order_id, _ in rows], personal_data=False)
+        for order_id, number in rows:
+            yield from (item for item in orders[order_id].parcels if item.number == number and item.reason_to_pull)
+
+    if warehouse:
+        check_warehouse(warehouse)
+    paginator = Paginator(limit, "parcels-to-pull", warehouse)
+    after = paginator.start(cursor, tuple[str, Number]) or ("", 0)
+    parcels = context.backend.pick_list().to_pull(warehouse=warehouse)
+    keys = sorted((encode_id(parcel.order_id), parcel.parcel) for parcel in parcels)
+    rows = [key for key in keys if key > after]
+    return paginator.page(rows[: limit + 1], lambda row: row, still_to_pull)
 
 
 def get_parcel_label(context: Context, *, order_id: Id, number: Number) -> Document:
@@ -95,6 +116,7 @@ QUERIES = (
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, get_parcel),
     Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, get_parcel_label),
     Operation("GET", "/parcels", Scope.READ, list_parcels),
+    Operation("GET", "/parcels-to-pull", Scope.READ, list_parcels_to_pull),
     Operation("GET", "/labels", Scope.PERSONAL_DATA, print_labels),
     Operation("GET", "/packing-slips", Scope.PERSONAL_DATA, print_slips),
 )

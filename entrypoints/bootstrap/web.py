@@ -54,6 +54,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         idempotency_keys=lambda: PostgresIdempotencyKeys(_api_pool(runtime)),
         log_data_access=log_data_access,
         can_log_data_access=lambda: WebUsers(_api_pool(runtime)).can_log_data_access(),
+        pick_list=lambda: runtime.queries.pick_list,
         print_batches=partial(runtime.queries.print_batches, log_data_access),
     )
 

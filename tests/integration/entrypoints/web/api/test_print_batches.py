@@ -118,3 +118,39 @@ def test_the_cli_says_how_to_get_the_unprinted_labels_that_it_could_not_write(da
     assert failure.exit_code != 0
     assert run(*re.search("run: orderwright parcels (.*)", failure.output)[1].split()).exit_code == 0
     assert len(images((tmp_path / "labels.html").read_bytes())) == 1
+
+
+def test_the_cli_keeps_an_earlier_file_whose_parcels_count_as_printed(database, tmp_path, monkeypatch):
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "labels-1.html").write_text("first batch")
+    (tmp_path / "labels.html").write_text("second batch")
+    result = CliRunner().invoke(app, ["parcels", "labels", "--unprinted"], env={"DATABASE_URL": database})
+    assert "renamed the earlier labels.html to labels-2.html" in result.output
+    assert "the file has 1 parcel" in result.output
+    assert [(tmp_path / f"labels-{number}.html").read_text() for number in (1, 2)] == ["first batch", "second batch"]
+    assert len(images((tmp_path / "labels.html").read_bytes())) == 1
+
+
+def test_a_program_learns_that_a_printed_parcel_changed_or_must_not_ship_and_clears_that(client, shop, database):
+    def parcel():
+        return client.call("get_parcel", order_id="o1", number=1)
+
+    client.print_labels("o1")
+    assert (parcel().correction, parcel().reason_to_pull) == (None, None)
+    address = Address(name="Test Customer", street="2 New Street", postal_code="10115", city="Berlin", country="DE")
+    client.execute(commands.ChangeAddress("o1", address=address))
+    drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, wake_ready_jobs=True)
+    catch_up(database)
+    [changed] = client.call("list_parcels").items
+    assert "replace its label, because the address changed after printing" in changed.correction
+    client.execute(commands.UnpackParcel("o1", parcel=1))
+    assert client.print_labels(pick_list=True, unprinted=True).parcels == ("o1/1",)
+    assert (parcel().correction, client.call("list_parcels_to_pull").items) == (None, ())
+
+    client.execute(commands.HoldOrder("o1", reason="OTHER"))
+    assert parcel().reason_to_pull == "the order is on hold"
+    assert client.call("list_parcels_to_pull").items == (parcel(),)
+    assert client.call("list_parcels_to_pull", warehouse="OTHER").items == ()
+    client.execute(commands.UnpackParcel("o1", parcel=1))
+    assert client.call("list_parcels_to_pull").items == ()
