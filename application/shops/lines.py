@@ -251,7 +251,18 @@ def _compare(draft: Draft, agreed: tuple[ShopLine, ...], lines: tuple[ShopLine, 
         old = before.get(line_id, ShopLine(id=line_id, sku=line.sku, quantity=0))
         new = current.get(line_id, ShopLine(id=line_id, sku=line.sku, quantity=0))
         _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
+    if difference.add and not difference.doubts and _keeps_removed_goods(draft, lines, difference.remove):
+        difference.doubts.append("the added units may replace goods that an earlier change did not remove here")
     return difference
+
+
+def _keeps_removed_goods(draft: Draft, lines: Sequence[ShopLine], remove: Counter[int]) -> bool:
+    """Return whether units of a line that the shop has removed have shipped or will ship, as after a refused edit."""
+    kept = draft.shipped()
+    for line_id, units in draft.unshipped().items():
+        kept[line_id] += (units - remove).total()
+    in_shop = {line.id for line in lines if line.quantity}
+    return any(count for line_id, count in kept.items() if line_id not in in_shop)
 
 
 def _without_refused_additions(

@@ -74,6 +74,17 @@ def test_a_size_change_is_applied_once_the_coupon_covers_it(shop, is_released):
     assert_completes(shop, order, {"CUP": 1, L: 1})
 
 
+def test_a_size_that_shipped_before_its_change_does_not_ship_again_when_staff_change_it_back(shop):
+    shop.fake.add_variant("VASE", price=1500, stock=5)  # it has no stock here, so the order stays open
+    order = shop.order({M: 1, "VASE": 1})
+    shop.fake.change_variant(order, M, L)
+    shop.sync(stock=False)
+    shop.ship(order)
+    shop.fake.change_variant(order, L, M)
+    unshipped, _, _ = state(shop, order)
+    assert (shop.shipped(order), unshipped) == ({M: 1}, {"VASE": 1})
+
+
 @only_woocommerce
 def test_a_discount_on_another_line_covers_a_dearer_size(shop):
     order = dearer_size_change(shop)
