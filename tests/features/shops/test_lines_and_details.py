@@ -192,8 +192,9 @@ def test_a_delivered_download_is_no_shipped_parcel(connect):
 
 
 def findings(shop):
-    options = shops._import_options(shop.runtime, shop.settings.shops["main"])
-    return list(check_shop(shop.connector.calls.api, shop.connector.stock.saleable, options, publishes_stock=False))
+    settings = shop.settings.shops["main"]
+    options = shops._import_options(shop.runtime, settings)
+    return list(check_shop(shop.connector.calls.api, shop.connector.stock.saleable, options, settings))
 
 
 def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform):

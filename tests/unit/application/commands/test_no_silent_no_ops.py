@@ -136,6 +136,7 @@ def settling_rows(prepare, kind, order_id="o1", others=(), **values):
         Row(then(prepare, REFUND), refund, {**REFUND_TERMS, **dict(others)}),
         Row(then(prepare, REFUND), replace(refund, earlier_refunds="deduct"), {"earlier_refunds": "ignore"}),
         Row(prepare, kind(order_id, resolution="replace", **values), REPLACEMENT_TERMS),
+        Row(prepare, kind(order_id, resolution="replace", skus={1: "pot"}, **values), {"names": {1: "Teapot"}}),
     ]
 
 

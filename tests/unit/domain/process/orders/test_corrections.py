@@ -62,7 +62,11 @@ def test_cancellation_email_is_unchanged_on_retry() -> None:
     shop.command("o1", request)
     shop.begin(JobKey("o1", Step.CANCEL, 0, 3))
     shop.begin(key)
-    assert shop.calls[key].request == first
+    retry = shop.calls[key].request
+    # Only the SMTP adapter reads these details. They must use the latest address, and promise no cancelled goods.
+    assert first.details.to_follow
+    details = replace(first.details, to_follow=(), latest_person=retry.details.latest_person)
+    assert retry == replace(first, details=details)
 
 
 def test_backordered_units_are_cancelled_first() -> None:
