@@ -279,6 +279,12 @@ def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, t
             row["stuck"] = [tag for tag in row["stuck"] if tag != "check parcel 1"]
             if row["payment"] == "authorized" and not row["authorized"]:  # the customer paid in the shop
                 row["payment"] = "paid"
+        reread = {
+            "subject": sales["held"],
+            "action": "update",
+            "detail": "read from the shop main: on hold in the shop",
+        }
+        before["shops sync main --dry-run"].append(reread)  # the migration has the connector record the order's link
         for command in SAME_VALUES:
             assert differences(before[command], after[command]) == [], command
         new.run("orders release SWAPPED")
