@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.feed.checkpoint_moves import CheckpointMover
+    from orderwright.application.ports.shop_store import ShopStore
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
 
@@ -131,6 +132,10 @@ class Runtime:
     def open_feed(self) -> EventFeed:
         """Open the event feed on the primary database."""
         return self.storage.store().open_feed()
+
+    def shop_store(self) -> "ShopStore":
+        """Return the store of the connected shops' cursors and queues."""
+        return self.storage.store().shops
 
     def checkpoint_mover(self, *, actor: str, reason: str, dry_run: bool) -> "CheckpointMover":
         """Build the operator's actions on subscriptions."""

@@ -15,7 +15,6 @@ from orderwright.application.doctor.installation import simulated_services
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.incoming_webhooks import SHOP_ORDER, WebhookEvent, WebhookSource
-from orderwright.application.ports.shop_store import ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import ShopApi
 from orderwright.application.shops.calls import ShopCalls
@@ -104,11 +103,6 @@ def process(runtime: Runtime, heartbeat: HeartbeatPort) -> ShopSync:
     """Build the process that synchronizes all shops."""
     connectors = {name: connector(runtime, name) for name in runtime.settings.shops}
     return ShopSync(connectors, leases(runtime), runtime.storage.store().head, heartbeat, runtime.settings.grace_s)
-
-
-def progress(runtime: Runtime) -> ShopStore:
-    """Return the store of the shops' cursors and queues."""
-    return runtime.storage.store().shops
 
 
 def leases(runtime: Runtime) -> LeaseManager:

@@ -89,7 +89,7 @@ def sync(
     start = parse_time_option(cli, since, "--since") if since else None
     with cli.runtime() as runtime:
         runtime.gateway.refuse_harmful_simulation()
-        store = shops.progress(runtime)
+        store = runtime.shop_store()
         is_new_start = start is not None and not ((cursor := store.cursor(shop)) and cursor.start <= start)
         if dry_run or (is_new_start and not yes and sys.stdin.isatty()):
             code = _show(cli, shops.connector(runtime, shop, dry_run=True).preview(start), "dry run: ")
@@ -147,7 +147,7 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     with cli.runtime() as runtime:
         name = subscription_name(shop)
         with shops.leases(runtime).hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
-            is_connected = shops.progress(runtime).forget(shop)
+            is_connected = runtime.shop_store().forget(shop)
             runtime.open_feed().delete_subscription(name, lease.guard)  # an interrupted command may have left it
             if not is_connected:
                 raise Usage(f"no shop named {shop} is connected")
@@ -164,21 +164,19 @@ def restock_older(
 ) -> None:
     """Restock the listed return of an order that was never imported, at the connector's next pass."""
     from orderwright.application.shops import older_orders
-    from orderwright.entrypoints.bootstrap import shops
 
     with cli.runtime() as runtime:
-        older_orders.confirm_restock(shops.progress(runtime), shop, shop_order_id, actor=cli.actor)
+        older_orders.confirm_restock(runtime.shop_store(), shop, shop_order_id, actor=cli.actor)
     cli.echo("the next pass restocks the return")
 
 
 def _decide(cli: Cli, shop: str, ids: list[str] | None, decision: str, *, every: bool) -> int:
     from orderwright.application.shops import older_orders
-    from orderwright.entrypoints.bootstrap import shops
 
     if bool(ids) == every:
         raise Usage("give either the IDs of the orders or --all")
     with cli.runtime() as runtime:
-        store = shops.progress(runtime)
+        store = runtime.shop_store()
         if store.cursor(shop) is None:
             raise Usage(f"no shop named {shop} is connected")
         return len(older_orders.decide(store, shop, ids or None, decision, actor=cli.actor))

@@ -61,9 +61,7 @@ def create_webhooks(runtime: Runtime) -> tuple[WSGIApplication, InboxProcessor]:
 
     def store(event: WebhookEvent) -> None:
         if event.kind == SHOP_ORDER:
-            from orderwright.entrypoints.bootstrap import shops
-
-            shops.progress(runtime).wake(event.service, event.about)
+            runtime.shop_store().wake(event.service, event.about)
         else:
             inbox.add(event)
             processor.wake()

@@ -7,7 +7,6 @@ from orderwright.application.shops.accept_lines import AcceptShopLines, Differen
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.shops.changes import goods_to_ship, open_conflicts
 from orderwright.domain.stored_text import stored_text
-from orderwright.entrypoints.bootstrap import shops
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
@@ -41,7 +40,7 @@ def accept(context: RequestContext, order_id: str) -> Redirect:
 def older_order_form(name: str, context: RequestContext, shop: str, shop_order_id: str) -> Page:
     """Ask whether to import or ignore an order from before the start date."""
     is_valid = (shop + shop_order_id).isprintable()
-    rows = shops.progress(context.runtime).rows(shop, [shop_order_id]) if is_valid else ()
+    rows = context.runtime.shop_store().rows(shop, [shop_order_id]) if is_valid else ()
     if not (rows and rows[0].problem and rows[0].decision == older_orders.PENDING):
         raise CommandRefused("this order of the shop no longer needs a decision, so nothing was changed")
     return Page("forms/older_shop_order.html", {"problem": rows[0].problem, "is_import": name == "import_shop_order"})
@@ -49,7 +48,7 @@ def older_order_form(name: str, context: RequestContext, shop: str, shop_order_i
 
 def decide_on_older_order(decision: str, context: RequestContext, shop: str, shop_order_id: str) -> Redirect:
     """Store the decision, on which the connector acts."""
-    store = shops.progress(context.runtime)
+    store = context.runtime.shop_store()
     older_orders.decide(store, shop, [shop_order_id], decision, actor=context.user.actor)
     is_import = decision == older_orders.IMPORT
     return Redirect("The order will be imported shortly." if is_import else "The order is ignored.", "attention")
@@ -58,7 +57,7 @@ def decide_on_older_order(decision: str, context: RequestContext, shop: str, sho
 def restock_form(name: str, context: RequestContext, shop: str, shop_order_id: str) -> Page:
     """Ask whether the returned goods of an order that was never imported are back."""
     is_valid = (shop + shop_order_id).isprintable()
-    rows = shops.progress(context.runtime).rows(shop, [shop_order_id]) if is_valid else ()
+    rows = context.runtime.shop_store().rows(shop, [shop_order_id]) if is_valid else ()
     if not (rows and rows[0].problem and rows[0].listed_restock):
         raise CommandRefused("this order of the shop has no return that awaits a restock, so nothing was changed")
     return Page(f"forms/{name}.html", {"problem": stored_text(rows[0].problem)})
@@ -66,7 +65,7 @@ def restock_form(name: str, context: RequestContext, shop: str, shop_order_id: s
 
 def restock(context: RequestContext, shop: str, shop_order_id: str) -> Redirect:
     """Store the confirmation, on which the connector acts."""
-    older_orders.confirm_restock(shops.progress(context.runtime), shop, shop_order_id, actor=context.user.actor)
+    older_orders.confirm_restock(context.runtime.shop_store(), shop, shop_order_id, actor=context.user.actor)
     return Redirect("The goods will be restocked shortly.", "attention")
 
 
