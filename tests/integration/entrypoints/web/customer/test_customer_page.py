@@ -17,6 +17,7 @@ from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.settings.loader import load
+from orderwright.application.stock.products import save_names
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import NotifyCustomer, Refused
@@ -87,12 +88,15 @@ def site(database, tmp_path, monkeypatch):
         yield Site(database, tmp_path, stack, monkeypatch)
 
 
-def test_a_swap_by_sku_shows_the_remembered_name_as_text(site):
+def test_a_swap_by_sku_shows_the_shops_name_as_text_and_not_that_of_another_order(site):
     name = '<b>"Pot"</b> إبريق 急須'
-    site.submit("A-1", lines=[TEA | {"sku": "POT", "name": name}])
+    save_names(site.runtime.queries.products.catalog, {"POT": name}, shop="main")
+    site.submit("A-1", lines=[TEA | {"sku": "POT", "name": "Pot, engraved for a birthday"}])
     visitor = site.submit("A-2", run=False)
     site.do(c.EditOrder("A-2", swap=[c.Swap(line=1, sku="POT")]))
-    assert name in visitor.get()
+    page = visitor.get()
+    assert name in page
+    assert "engraved" not in page
 
 
 def test_a_parcel_shows_the_common_name_of_its_carrier(site):
