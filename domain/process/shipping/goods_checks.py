@@ -114,7 +114,7 @@ def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
 
 
 def printing_notice(parcel: Fulfillment, number: int) -> str:
-    """Warn whoever changes or stops a printed parcel."""
+    """Warn the user who changes or stops a printed parcel."""
     return (
         f"parcel {number} is already printed ({describe_printouts(parcel)}); the pick list will warn the packer, but "
         "ask the warehouse whether the box has left"
