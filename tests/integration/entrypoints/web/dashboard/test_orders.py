@@ -229,6 +229,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
         "/warehouse/parcel/1/o1",
         "/parcel/1/o1",
         "/shipped/1/o1",
+        "/contact/o1",
     ]
     assert "Email sent parcel 1 shipped" in page
     rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount_major="many")
