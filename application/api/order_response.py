@@ -24,7 +24,7 @@ from orderwright.application.projections import order_stages
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.queries.customer import customer_of
 from orderwright.application.returns.queries import return_entry
-from orderwright.application.shipping.packing import question_for_packer
+from orderwright.application.shipping.packer_question import question_for_packer
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit

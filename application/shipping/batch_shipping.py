@@ -19,12 +19,8 @@ from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.order_references import OrderReferences
-from orderwright.application.shipping.packing import (
-    Question,
-    ShipCheckedParcel,
-    may_have_old_paper,
-    question_for_packer,
-)
+from orderwright.application.shipping.packer_question import Question, may_have_old_paper, question_for_packer
+from orderwright.application.shipping.packing import ShipCheckedParcel
 from orderwright.application.shipping.pick_list import change_to_check
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused, reason_text

@@ -5,14 +5,18 @@ a scan of the box. If the parcel leaves without the answer, the needs-attention 
 is in the box, so outdated printed documents always need the answer itself.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from orderwright.application.commands.command import CommandContext, Transition, as_units, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines
 from orderwright.application.shipping.commands import MarkCollected, MarkReadyForPickup, ShipParcel, WarehouseReport
+from orderwright.application.shipping.packer_question import (
+    may_have_old_paper,
+    parcel_revision,
+    question_revision,
+    reason_not_to_pack,
+)
 from orderwright.application.shipping.pick_list import change_to_check
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
@@ -21,34 +25,10 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units, request_check
 from orderwright.domain.process.core.context import Changes, after, on_fulfillment
 from orderwright.domain.process.shipping import printouts
-from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed, missed_by_counts, replaced_parcels
-from orderwright.domain.text import Text, join
+from orderwright.domain.text import Text
 from orderwright.domain.values import by_line, subtract_units
-
-
-class Question(NamedTuple):
-    """What the packer confirms: that the box has exactly `contents`, and that the `replaced` parcels have no box.
-
-    `change` says how to correct the box, and `reprint` which of its printed documents to replace. Both are empty if
-    only the `replaced` parcels are in doubt.
-    """
-
-    revision: str
-    change: str
-    contents: str
-    replaced: Mapping[int, str]
-    reprint: str = ""
-
-    def instruction(self) -> str:
-        """Return all steps as one clause."""
-        steps = [self.change, self.reprint]
-        steps += [f"unpack the cancelled parcel {number} and discard its label and slip" for number in self.replaced]
-        return join("; ", filter(None, steps))
-
-    def texts(self) -> list[str]:
-        return [self.change, self.contents, *self.replaced.values()]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -179,35 +159,6 @@ class ShipPackedParcel(ShipCheckedParcel):
         return super().decide(view, context)
 
 
-def question_for_packer(view: OrderView, number: int) -> Question | None:
-    """Return the question for the packer, or None if there is none or the parcel must not leave."""
-    if reason_not_to_pack(view, number):
-        return None
-    change = change_to_check(view, number)
-    replaced = {other: format_units(view.fulfillments[other].last_units) for other in replaced_parcels(view, number)}
-    reprint = printouts.reprint_instruction(view, number)
-    if not (change or replaced or reprint):
-        return None
-    contents = format_units(view.fulfillments[number].units)
-    return Question(_question_revision(view, number), change, contents, replaced, reprint)
-
-
-def may_have_old_paper(view: OrderView, number: int) -> bool:
-    """Return whether the box may carry an outdated document, or one of a cancelled parcel that this one replaces."""
-    replaced = [view.fulfillments[other] for other in replaced_parcels(view, number)]
-    return bool(printouts.old_printouts(view, number)) or any(map(printouts.is_on_paper, replaced))
-
-
-def reason_not_to_pack(view: OrderView, number: int) -> str:
-    """Return why staff must not pack or ship a parcel now, or an empty string."""
-    parcel = view.fulfillments[number]
-    if parcel.has_left():
-        return "the parcel was already collected" if parcel.is_pickup() else "the parcel has already shipped"
-    if reason := reason_not_to_ship(view, number):
-        return reason
-    return "" if parcel.picking and parcel.may_be_packed() else "the parcel is not on the pick list"
-
-
 def can_unpack(view: OrderView, number: int) -> bool:
     """Return whether the parcel may have a box or printed documents."""
     return has_recorded_box(view, number) or printouts.is_on_paper(view.fulfillments[number])
@@ -217,12 +168,6 @@ def has_recorded_box(view: OrderView, number: int) -> bool:
     """Return whether the parcel is recorded as packed, or staff were asked to look into its box."""
     parcel = view.fulfillments[number]
     return not parcel.has_left() and bool(parcel.packed or questioned_units(view, number, *CONTENT_CAUSES))
-
-
-def parcel_revision(view: OrderView, number: int) -> str:
-    """Return a text that changes with the parcel's label and address and, after its slash, with the contents."""
-    parcel = view.fulfillments[number]
-    return f"{parcel.labels}.{view.order.address}/" + ".".join(f"{u.line}x{u.quantity}" for u in parcel.units)
 
 
 def require_unchanged(view: OrderView, number: int, revision: str) -> None:
@@ -235,19 +180,12 @@ def require_unchanged(view: OrderView, number: int, revision: str) -> None:
         raise CommandRefused("the parcel is not packed with its current contents")
 
 
-def _question_revision(view: OrderView, number: int) -> str:
-    """Extend `parcel_revision` by a swap back to the same contents, other parcels, and the amount to collect."""
-    changes = sum(check.cause in CONTENT_CAUSES for parcel in view.fulfillments.values() for check in parcel.checks)
-    collect = printouts.current_printout(view, number, "slip").collect
-    return f"{parcel_revision(view, number)}/{changes}" + (f"/{collect}" if collect else "")
-
-
 def _record_answer(view: OrderView, number: int, revision: str, context: CommandContext) -> Changes:
     """Record the box as packed and the replaced parcels as unpacked, unless the packer saw another revision."""
     parcel = require_parcel(view, number)
     if reason := reason_not_to_pack(view, number):
         raise CommandRefused(reason)
-    if revision != _question_revision(view, number):
+    if revision != question_revision(view, number):
         raise CommandRefused("the order has changed again; check the parcel once more", field="contents")
     changes: Changes = ()
     if change_to_check(view, number):

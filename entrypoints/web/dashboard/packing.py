@@ -13,7 +13,7 @@ from werkzeug import Response
 
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Status
-from orderwright.application.shipping import packing
+from orderwright.application.shipping import packer_question, packing
 from orderwright.application.shipping.barcodes import matching_skus
 from orderwright.application.shipping.batch_types import Selection
 from orderwright.application.shipping.pick_list import order_texts
@@ -60,7 +60,7 @@ class _Box:
         return f"Parcel {self.number} of order {self.order_id}"
 
     def is_in_progress(self) -> bool:
-        stopped = packing.reason_not_to_pack(self.view, self.number)
+        stopped = packer_question.reason_not_to_pack(self.view, self.number)
         return bool(self.scanned) and not (stopped or is_packed(self.view, self.number))
 
 
@@ -111,7 +111,7 @@ def label(context: RequestContext, number: int, order_id: str) -> Response:
 def _open(context: RequestContext, order_id: str, number: int) -> _Box:
     view = context.runtime.queries.pick_list.order(parse_id(order_id))
     require_parcel(view, number)
-    return _Box(view, number, packing.parcel_revision(view, number))
+    return _Box(view, number, packer_question.parcel_revision(view, number))
 
 
 def _submitted_box(context: RequestContext) -> _Box | None:
@@ -153,7 +153,7 @@ def _scan(context: RequestContext, box: _Box | None, code: str) -> tuple[_Box | 
 def _scan_item(context: RequestContext, box: _Box, code: str) -> str:
     """Count an item on the first lines of its SKU that lack units, and record the parcel once it is complete."""
     parcel = box.view.fulfillments[box.number]
-    if reason := packing.reason_not_to_pack(box.view, box.number):
+    if reason := packer_question.reason_not_to_pack(box.view, box.number):
         raise CommandRefused(reason)
     if _contents_changed(box):
         raise CommandRefused("the parcel's contents have changed; empty the box and scan every item again")
@@ -210,7 +210,7 @@ def _explain_typing_error(box: _Box, code: str, contents: set[str]) -> None:
 
 def _contents_changed(box: _Box) -> bool:
     """Return whether the units scanned so far were counted against other contents."""
-    seen, current = box.revision, packing.parcel_revision(box.view, box.number)
+    seen, current = box.revision, packer_question.parcel_revision(box.view, box.number)
     return bool(box.scanned or box.was_packed) and seen.partition("/")[2] != current.partition("/")[2]
 
 
@@ -238,7 +238,10 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
     data: dict[str, Any] = {"box": box, "message": message, "is_refusal": status != 200}
     if box:
         view, number, parcel = box.view, box.number, box.view.fulfillments[box.number]
-        stopped, revision = packing.reason_not_to_pack(view, number), packing.parcel_revision(view, number)
+        stopped, revision = (
+            packer_question.reason_not_to_pack(view, number),
+            packer_question.parcel_revision(view, number),
+        )
         packed = is_packed(view, number) and not stopped
         scanned = by_line(parcel.units) if packed else Counter() if _contents_changed(box) else box.scanned
         data |= _goods(context, box, scanned) | (_label(context, box) if packed else {})
@@ -247,7 +250,7 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"can_unpack": packing.can_unpack(view, number), "refused": box.refused[-MAX_REFUSED:]}
         data |= {"payment": payment_on_delivery(view, number)}
         data |= {"has_box": packing.has_recorded_box(view, number), "reprint": reprint_instruction(view, number)}
-        question = packing.question_for_packer(view, number)
+        question = packer_question.question_for_packer(view, number)
         if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
             names = product_names(context, question.texts()) | line_names(view)
             data |= {"question": question, "product_names": names}

@@ -13,12 +13,12 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping import commands
 from orderwright.application.shipping.batch_types import CSV, FILE_SUFFIXES, XLSX, PrintBatch, Selection
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
+from orderwright.application.shipping.packer_question import question_for_packer
 from orderwright.application.shipping.packing import (
     MarkCheckedCollected,
     MarkCheckedReady,
     ShipCheckedParcel,
     UnpackParcel,
-    question_for_packer,
 )
 from orderwright.application.shipping.pick_list import packing_entry, parcels_to_pull, pick_list_entry
 from orderwright.application.shipping.pick_list_pages import packing

@@ -9,7 +9,8 @@ from orderwright.application.engine.loaded_order import view_of
 from orderwright.application.projections.order_problems import ROUTINE_EVENTS
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
 from orderwright.application.shipping.label_documents import LabelDocuments
-from orderwright.application.shipping.packing import ShipCheckedParcel, question_for_packer
+from orderwright.application.shipping.packer_question import question_for_packer
+from orderwright.application.shipping.packing import ShipCheckedParcel
 from orderwright.application.shipping.pick_list import parcels_to_pull
 from orderwright.application.shipping.printing import record_printed
 from orderwright.domain.errors import CommandRefused, Poison

@@ -6,7 +6,8 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.packing import PackParcel, ShipCheckedParcel, UnpackParcel, question_for_packer
+from orderwright.application.shipping.packer_question import question_for_packer
+from orderwright.application.shipping.packing import PackParcel, ShipCheckedParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.goods.shop import POLL_INTERVAL, Carrier

@@ -22,7 +22,8 @@ from random import Random
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.packing import ShipCheckedParcel, question_for_packer
+from orderwright.application.shipping.packer_question import question_for_packer
+from orderwright.application.shipping.packing import ShipCheckedParcel
 from orderwright.domain import outside
 from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable

@@ -181,13 +181,13 @@ def test_the_routes_that_warehouse_staff_can_use():
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
         *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
-        *("today", "search_help", "products"),
+        *("today", "search_help", "products", "open_in_shop"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
-    actions += ("expect", "change_incoming", "cancel_incoming", "receive_return")
+    actions += ("expect", "change_incoming", "cancel_incoming", "receive_return", "tracking_file")
     assert names[Role.WAREHOUSE] == {
         *("pack", "pack_scan", "pack_parcel", "pack_label", "preview_shipping", "pulled", "ship_parcels"),
-        *("slips", "slip", "labels", "label", "forms"),
+        *("slips", "slip", "labels", "label", "forms", "addresses"),
         *(name + suffix for name in actions for suffix in ("", "_form")),
     }
 
