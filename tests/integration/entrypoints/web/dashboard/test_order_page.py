@@ -12,6 +12,7 @@ from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.settings.loader import load
+from orderwright.application.stock.products import save_names
 from orderwright.domain.order import HoldReason
 from orderwright.domain.payment import Disputed
 from orderwright.domain.process.core.events import RecoveryChecked
@@ -226,7 +227,8 @@ def test_a_waiting_line_shows_its_date_and_warns_if_the_backorder_expires_first(
 def test_a_bundle_waits_as_a_whole_and_an_overdue_delivery_is_a_warning(staff):
     parts = [BundleComponent(sku="POT", quantity=1), BundleComponent(sku="CUP", quantity=2)]
     staff.pipeline.client.set_bundle("SET", parts)
-    staff.order("names", POT | {"name": '<i>急須</i> "1"'})
+    with Runtime(load()[0]) as runtime:
+        save_names(runtime.queries.products.catalog, {"POT": '<i>急須</i> "1"', "CUP": "Cup"})
     staff.order("o1", SET, CUP, shipping_policy="ship-complete")
     staff.expect("POT", -1)
     page = text(staff.html())
