@@ -110,7 +110,7 @@ class CustomerOrders:
             expected_on=promise.lines,
             tracking_url=self.tracking_url,
             is_gift=bool(order.person.gift_message),
-            return_days=self.handler.policy.return_window.days,
+            return_days=self.handler.policy.calendar_return_window().days,
             payment_url=self.settings.payment_url,
         )
 
@@ -131,11 +131,15 @@ class CustomerOrders:
         return "correct"
 
     def returnable(self, order: OpenedOrder) -> list[Item]:
-        return items(order.view, units_within_window(order.view, self.handler.policy.return_window, order.now))
+        return items(
+            order.view, units_within_window(order.view, self.handler.policy.calendar_return_window(), order.now)
+        )
 
     def return_deadline(self, order: OpenedOrder) -> datetime | None:
         """Return until when all returnable units can be returned, or None before any of them is delivered."""
-        return min(return_deadlines(order.view, self.handler.policy.return_window, order.now).values(), default=None)
+        return min(
+            return_deadlines(order.view, self.handler.policy.calendar_return_window(), order.now).values(), default=None
+        )
 
     def gets_label(self, order: OpenedOrder) -> bool:
         """Return whether a return from this page gets a prepaid label once it is approved."""

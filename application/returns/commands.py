@@ -69,7 +69,7 @@ class CreateReturn(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number = view.returns.next_number()
         quantities = self._quantities(view)
-        window = context.policy.return_window
+        window = context.policy.calendar_return_window()
         require_bundles(view, self.lines, self._available(view), "that can be returned", "not_returnable")
         unbilled = self._is_unbilled(view)
         late = Counter[int]() if unbilled else quantities - eligibility.units_within_window(view, window, context.now)

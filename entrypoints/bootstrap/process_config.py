@@ -14,7 +14,6 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.custom_steps.progress import dependency_name
 from orderwright.domain.process.stock.promise_dates import PromiseRules
@@ -137,7 +136,7 @@ def policy(settings: Settings) -> Policy:
         warehouse_setups=warehouse_setups(settings),
         sender_countries={name: sender.country for name, sender in settings.ship_from.items()},
         pick_within=timedelta(seconds=settings.pick_within_s),
-        return_window=ReturnWindow(days=settings.return_window_days, zone=settings.zone),
+        return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         has_gateway=payments.has_gateway,
         sync_payments=payments.has_gateway and (settings.sync_payments or payments.reports_state),

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, time, timedelta, tzinfo
+from math import ceil
 
 from msgspec import Struct
 
@@ -55,7 +56,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `reads_encrypted_tokens`: any other token may name such a payment too, which only a sync can tell.
     - `has_gateway`: false if the shop takes every payment itself.
     - `sync_payments`: the gateway can report a payment's current state.
-    - `zone`: the shop's time zone, which determines when a delivery is overdue.
+    - `zone`: the shop's time zone, which determines when a delivery is overdue and when a return window ends.
     """
 
     backorder_recheck: timedelta = timedelta(hours=1)
@@ -79,7 +80,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
-    return_window: ReturnWindow = ReturnWindow()
+    return_window: timedelta = timedelta(days=30)
     paid_before: tuple[str, ...] = ()
     reads_encrypted_tokens: bool = False
     has_gateway: bool = True
@@ -89,6 +90,10 @@ class Policy(Struct, frozen=True, kw_only=True):
     def setup_of(self, warehouse: str) -> WarehouseSetup:
         """Return how the warehouse ships new parcels."""
         return self.warehouse_setups.get(warehouse) or WarehouseSetup(sender=self.sender)
+
+    def calendar_return_window(self) -> ReturnWindow:
+        """Return `return_window` as whole days in the shop's time zone."""
+        return ReturnWindow(days=ceil(self.return_window / timedelta(days=1)), zone=self.zone)
 
     def senders(self) -> set[Sender]:
         """Return every way in which new parcels can be dispatched."""

@@ -58,7 +58,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
     """Show the form of an action. `number` identifies a return or, for `resolve_parcel`, a parcel."""
     runtime, handler = context.runtime, context.runtime.handler()
     order = with_names(context, context.order(order_id))
-    view, window = order.view, handler.policy.return_window
+    view, window = order.view, handler.policy.calendar_return_window()
     unbilled = name == "create_return" and _is_unbilled(context.request, view)
     quantities = eligibility.unbilled_units(view) if unbilled else _quantities(name, view, number)
     data = {

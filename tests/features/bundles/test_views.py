@@ -1,6 +1,6 @@
 """The customer, the shop and the reports see the bundle. The warehouse, customs, rules and steps see its components."""
 
-from datetime import UTC, date, timedelta
+from datetime import UTC, date
 
 import msgspec
 import pytest
@@ -16,6 +16,7 @@ from orderwright.application.reports.returns import return_rows
 from orderwright.application.reports.shipments import shipment_rows
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
+from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.values import Units
 from tests.kit.shop.bundles import CUP, sets
 
@@ -60,7 +61,7 @@ def test_the_api_offers_only_complete_bundles_for_return(shop):
     shop.ship()
     shop.do(c.CreateReturn("o1", lines={4: 1}))
     events = sorted(shop.store.read_orders(["o1"]), key=lambda row: row.position)
-    returnable = Returnable.of(view_of("o1", events), timedelta(days=30), shop.store.now())
+    returnable = Returnable.of(view_of("o1", events), ReturnWindow(days=30), shop.store.now())
     bundle, cup = build_order(events, lambda *_: "", returnable=returnable).lines
     assert (bundle.returnable, [part.returnable for part in bundle.components], cup.returnable) == (1, [2, 3], 1)
 

@@ -12,7 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.events import ShopChange
-from orderwright.domain.process.core.processing_settings import ReturnWindow
+from orderwright.domain.process.core.processing_settings import Policy, ReturnWindow
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from tests.kit.orders import eur
 from tests.kit.payments.scenario import Scenario
@@ -79,7 +79,7 @@ def test_a_recent_parcel_does_not_reopen_the_window_of_an_older_one(stocked, ret
     ],
 )
 def test_the_window_ends_at_the_end_of_the_shops_day(zone, delivered_at, days, end):
-    window = ReturnWindow(days=days, zone=ZoneInfo(zone))
+    window = Policy(return_window=timedelta(days=days), zone=ZoneInfo(zone)).calendar_return_window()
     assert window.end(datetime.fromisoformat(delivered_at)) == datetime.fromisoformat(end)
 
 

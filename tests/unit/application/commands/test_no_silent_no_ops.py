@@ -46,6 +46,7 @@ INTERNAL = {
     "_AdjustForCounter": "It is `AdjustStock` with a precondition.",
     "AdjustAsTyped": "It is `AdjustStock` without the check for packed parcels.",
     "SetTracking": "Only the shop connector sends it, and `test_following_stock.py` repeats it with other quantities.",
+    "_RequestReturn": "It is `CreateReturn`, whose `approve` applies only to a routine request.",
     "_FinishReturn": "Only the shop connector sends it, and its data is the state of the return.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
