@@ -74,6 +74,11 @@ class Process(Struct, frozen=True, kw_only=True):
     shop: shops.ShopConnection = shops.ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
 
+    @property
+    def rejected_emails(self) -> tuple[str, ...]:
+        """The error codes of the rejected emails. Released programs read it."""
+        return tuple(filter(None, (email.email_rejection() for email in self.emails)))
+
     def original_email(self, ordinal: int) -> int:
         """Return the ordinal that selects the content of a `notify` job. It differs if the job resends an email."""
         template, number, _ = parse_email(ordinal)
