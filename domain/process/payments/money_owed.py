@@ -85,7 +85,7 @@ def _refunding_item(view: OrderView, owed: int) -> Item:
     )
 
 
-def _outside_advice(view: OrderView) -> str:  # noqa: PLR0911 - one case per state
+def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case per state
     """Return how to pay back money that was not paid through the gateway. A shop may have refunded some of it."""
     shop = view.process.shop
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
@@ -97,6 +97,11 @@ def _outside_advice(view: OrderView) -> str:  # noqa: PLR0911 - one case per sta
     if shop.unresolved(MISSING):
         return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
     link, _ = link_to_shop(view)
+    if shop.last_read.successor and shop.last_read.refund_status != "unconfirmed":
+        return (
+            f"Do not refund it in the shop, whose refunds now count for order {shop.last_read.successor}. Repay it at the "
+            "payment provider or by transfer, then record it as settled."
+        )
     if shop.last_read.refund_status == "unconfirmed":
         return Text(
             "The shop did not confirm a refund that Orderwright requested, but the payment provider may have paid it, "

@@ -6,6 +6,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
@@ -253,6 +254,20 @@ def test_an_interrupted_import_of_a_restored_order_is_finished_although_it_is_tr
     shop.settle()
     assert [(item.order_id, item.amount.amount) for item in shop.items()] == [(f"{order}-2", 2480)]
     assert "in the shop's trash by mistake, restore it" in shop.items()[0].action
+
+
+@only_woocommerce
+def test_what_a_cheaper_restored_order_leaves_owed_is_not_refunded_in_the_shop(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.fake.cancel(order)
+    shop.settle()
+    shop.fake.restore(order)
+    shop.fake.set_quantity(order, "CUP", 1)
+    shop.settle()
+    _, cancelled = shop.views(order)
+    [item] = order_items(cancelled)
+    assert item.action.startswith(f"Do not refund it in the shop, whose refunds now count for order {order}-2.")
 
 
 @only_woocommerce
