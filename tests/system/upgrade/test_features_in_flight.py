@@ -206,6 +206,7 @@ def finish_the_work(new, shop, sales):
         new.run("attention dismiss SWAPPED check-1-1 --reason unpacked")
         new.run("parcels shipped REPRICED --parcel 1")  # the box from before the edit; 0.3.0 planned a second one
         new.run("shops sync main")
+        new.run(f"orders release {sales['split']} --name shop-1")  # 0.3.0 could not read back the note that it wrote
         new.run("steps complete EXPORT erp --step-key EXPORT:step:erp:1")
         new.run("steps complete PRINT print")
         new.run("stock receive north POT 2 --delivery PO-1")
