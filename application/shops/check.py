@@ -58,6 +58,9 @@ def check_shop(api: ShopApi, stock: SaleableStock, options: ImportOptions, setti
     if not any(found for found, *_ in problems):
         known = "the connector follows the stock of" if settings.follow_stock else "the warehouses know"
         yield Finding.ok("SKUs", f"{known} all {len(products)} physical product(s)")
+    if expects_counts:
+        why = "the connector overwrites the quantities that staff type into the shop"
+        yield Finding.warn("typed stock", why, fix="set follow_stock = true, or change stock only in Orderwright")
     if without_weight := [product for product in products if not product.weight_g]:
         why = "have no weight in the shop, so a carrier that needs one holds their orders"
         yield Finding.warn("weights", _describe(without_weight, why), fix="enter each weight in the shop")

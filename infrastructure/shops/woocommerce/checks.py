@@ -21,6 +21,8 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         ("order storage", _storage, "the shop uses high-performance order storage"),
         ("emails", _emails, "the shop's emails match the setting emails"),
     ]
+    if not settings.include_unpaid:
+        checks.append(("cash on delivery", _cash_on_delivery, "the shop does not offer cash on delivery"))
     if settings.publish_stock:
         checks.append(("stock management", _stock, "the shop manages stock"))
     if settings.send_refunds:
@@ -35,7 +37,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         if not problem:
             yield Finding.ok(name, success)
             continue
-        is_minor = name in {"order storage", "emails", "refunds", "webhooks"}
+        is_minor = name in {"order storage", "emails", "cash on delivery", "refunds", "webhooks"}
         yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])
         if name == "connection":
             return
@@ -89,6 +91,14 @@ def _has_recent_pickup(client: Client) -> bool:
     orders = client.page("/orders", _fields="id,shipping_lines").items
     methods = [method for order in orders for method in order.get("shipping_lines") or () if isinstance(method, dict)]
     return any(str(method.get("method_id")).startswith(PICKUP_METHODS) for method in methods)
+
+
+def _cash_on_delivery(client: Client, _settings: ShopSettings) -> Problem:
+    reply, _ = client.request("/payment_gateways", {"_fields": "id,enabled"})
+    methods = [method for method in reply if isinstance(method, dict)] if isinstance(reply, list) else []
+    if any(method.get("id") == "cod" and method.get("enabled") for method in methods):
+        return "the shop offers cash on delivery, but such orders are not imported", "set include_unpaid = true"
+    return None
 
 
 def _stock(client: Client, _settings: ShopSettings) -> Problem:

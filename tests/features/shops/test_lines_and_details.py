@@ -197,6 +197,14 @@ def findings(shop):
     return list(check_shop(shop.connector.calls.api, shop.connector.stock.saleable, options, settings))
 
 
+@only_woocommerce
+@pytest.mark.parametrize("follow_stock", [False, True])
+def test_the_check_warns_if_typed_stock_is_overwritten(connect, follow_stock):
+    shop = connect(publish_stock=True, follow_stock=follow_stock)
+    warnings = [each.fix for each in findings(shop) if each.check == "typed stock"]
+    assert warnings == ([] if follow_stock else ["set follow_stock = true, or change stock only in Orderwright"])
+
+
 def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform):
     shop = connect(settings=STAFF)
     methods = tomllib.loads(Page("docs/how-to/connect-a-shop.md").blocks("toml")[1])["shops"]["main"][

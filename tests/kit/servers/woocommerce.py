@@ -60,6 +60,7 @@ class FakeWooCommerce(FakeShop):
         self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes", WEIGHT_UNIT: "kg"}
         self.options[COMPLETED_SUBJECT] = ""
         self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
+        self.payment_methods = {"bacs", "stripe"}  # those that the checkout offers
         self.hooks = [
             {"id": number, "topic": f"order.{topic}", "status": "active"}
             for number, topic in enumerate(("updated", "created", "deleted"), 1)
@@ -436,7 +437,10 @@ class FakeWooCommerce(FakeShop):
             case ["data", "countries", "JP"]:
                 return {"code": "JP", "name": "Japan", "states": [{"code": "JP13", "name": "Tokyo"}]}
             case ["payment_gateways"]:
-                return [{"id": name, "method_supports": supports} for name, supports in _METHODS.items()]
+                return [
+                    {"id": name, "enabled": name in self.payment_methods, "method_supports": supports}
+                    for name, supports in _METHODS.items()
+                ]
             case ["webhooks"]:
                 return _page(self.hooks, query, headers)
         raise ApiError(404, "rest_no_route")

@@ -259,6 +259,10 @@ def test_the_check_names_each_problem(woo, connect):
     assert "Permalinks" in problems(url=f"{woo.url}/blog")["connection"]
     assert "turn it off" in problems(emails="orderwright")["emails"]
     assert "hunter2" not in problems(secret="hunter2")["connection"]
+    woo.payment_methods.add("cod")
+    assert "set include_unpaid = true" in problems()["cash on delivery"]
+    assert problems(include_unpaid=True) == {}
+    woo.payment_methods.remove("cod")
     woo.can_write, woo.hooks[0]["status"] = False, "disabled"
     woo.options |= {COMPLETED_EMAIL: "no", MANAGE_STOCK: "no", HPOS: "no"}
     assert set(problems(publish_stock=True, ship_statuses=["packed"])) == {
