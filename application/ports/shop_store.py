@@ -128,14 +128,20 @@ class ShopStore(Protocol):
     def wake_problems(self, shop: str) -> None:
         """Make the orders due that have a problem or a failure."""
 
-    def decide(self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str]) -> Sequence[str]:
+    def decide(
+        self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str], actor: str
+    ) -> Sequence[str]:
         """Store the decision in those of these rows that are not imported and have an `earlier` one. Return their IDs.
 
         The rows lose their problem and become due. Without `ids`, this concerns all rows that have a problem.
+        The audit log gets an entry for each.
         """
 
-    def confirm_restock(self, shop: str, shop_order_id: str) -> bool:
-        """Confirm a row's `listed_restock`, and return whether it had one. The row loses its problem and becomes due."""
+    def confirm_restock(self, shop: str, shop_order_id: str, *, actor: str) -> bool:
+        """Confirm a row's `listed_restock`, and return whether it had one.
+
+        The row loses its problem and becomes due, and the audit log gets an entry.
+        """
 
     def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
         """Return due rows: imported orders first, then the oldest."""

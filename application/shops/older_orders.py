@@ -6,13 +6,9 @@ shipped before it, so the connector imports it without asking.
 
 from collections.abc import Sequence
 
-import structlog
-
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.domain.errors import CommandRefused
-
-log = structlog.get_logger()
 
 PENDING = "pending"
 IMPORT = "import"
@@ -47,14 +43,10 @@ def decide(store: ShopStore, shop: str, ids: Sequence[str] | None, decision: str
             is_imported = row is not None and (row.order_id or row.decision == IMPORT)
             cause = "is already imported" if is_imported else "is not listed as older than the start date"
             raise CommandRefused(f"the order with the ID {key[:40]!a} in the shop {shop} {cause}")
-    decided = store.decide(shop, ids, decision, earlier=(PENDING,) if ids is None else earlier)
-    for key in decided:
-        log.info("an operator decided on an older order", shop=shop, shop_order_id=key, action=decision, who=actor)
-    return decided
+    return store.decide(shop, ids, decision, earlier=(PENDING,) if ids is None else earlier, actor=actor)
 
 
 def confirm_restock(store: ShopStore, shop: str, shop_order_id: str, *, actor: str) -> None:
     """Let the connector add the listed return of an order that was never imported. Raises `CommandRefused`."""
-    if not ((shop + shop_order_id).isprintable() and store.confirm_restock(shop, shop_order_id)):
+    if not ((shop + shop_order_id).isprintable() and store.confirm_restock(shop, shop_order_id, actor=actor)):
         raise CommandRefused(f"the order with the ID {shop_order_id[:40]!a} has no return that awaits a restock")
-    log.info("an operator restocked the return of an older order", shop=shop, shop_order_id=shop_order_id, who=actor)

@@ -52,12 +52,15 @@ class PostgresShops:
     def wake_problems(self, shop: str) -> None:
         self._run("wake_problems", shop=shop)
 
-    def decide(self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str]) -> Sequence[str]:
+    def decide(
+        self, shop: str, ids: Sequence[str] | None, decision: str, *, earlier: Sequence[str], actor: str
+    ) -> Sequence[str]:
         keys = None if ids is None else [*ids]
-        return [key for (key,) in self._run("decide", shop=shop, ids=keys, decision=decision, earlier=[*earlier])]
+        rows = self._run("decide", shop=shop, ids=keys, decision=decision, earlier=[*earlier], actor=actor)
+        return [key for (key,) in rows]
 
-    def confirm_restock(self, shop: str, shop_order_id: str) -> bool:
-        return bool(self._run("confirm_restock", shop=shop, id=shop_order_id))
+    def confirm_restock(self, shop: str, shop_order_id: str, *, actor: str) -> bool:
+        return bool(self._run("confirm_restock", shop=shop, id=shop_order_id, actor=actor))
 
     def numbered(self, numbers: Sequence[str]) -> Sequence[tuple[str, str]]:
         """Implement `EventStore.orders_with_shop_numbers`."""

@@ -40,17 +40,26 @@ UPDATE shop_orders o SET due_at = least(o.due_at, clock_timestamp())
 WHERE o.shop = %(shop)s AND o.due_at IS NOT NULL AND (o.problem <> '' OR o.failures > 0)
 
 -- name: decide
-UPDATE shop_orders o SET decision = %(decision)s, problem = '', problem_since = NULL, due_at = clock_timestamp()
-WHERE o.shop = %(shop)s AND o.order_id = '' AND o.decision = ANY (%(earlier)s::text[])
-  AND (o.shop_order_id = ANY (%(ids)s::text[]) OR (%(ids)s::text[] IS NULL AND o.problem_since IS NOT NULL))
-RETURNING o.shop_order_id
+WITH decided AS (
+    UPDATE shop_orders o SET decision = %(decision)s, problem = '', problem_since = NULL, due_at = clock_timestamp()
+    WHERE o.shop = %(shop)s AND o.order_id = '' AND o.decision = ANY (%(earlier)s::text[])
+      AND (o.shop_order_id = ANY (%(ids)s::text[]) OR (%(ids)s::text[] IS NULL AND o.problem_since IS NOT NULL))
+    RETURNING o.shop, o.shop_order_id, o.decision),
+audited AS (
+    INSERT INTO web_openings (who, what)
+    SELECT %(actor)s, 'chose to ' || decision || ' order ' || shop_order_id || ' of the shop ' || shop FROM decided)
+SELECT shop_order_id FROM decided
 
 -- name: confirm_restock
-UPDATE shop_orders o
-SET confirmed_restock = o.listed_restock, listed_restock = NULL, problem = '', problem_since = NULL,
-    due_at = clock_timestamp()
-WHERE (o.shop, o.shop_order_id) = (%(shop)s, %(id)s) AND o.problem <> '' AND o.listed_restock IS NOT NULL
-RETURNING o.shop_order_id
+WITH confirmed AS (
+    UPDATE shop_orders o
+    SET confirmed_restock = o.listed_restock, listed_restock = NULL, problem = '', problem_since = NULL,
+        due_at = clock_timestamp()
+    WHERE (o.shop, o.shop_order_id) = (%(shop)s, %(id)s) AND o.problem <> '' AND o.listed_restock IS NOT NULL
+    RETURNING o.shop, o.shop_order_id)
+INSERT INTO web_openings (who, what)
+SELECT %(actor)s, 'chose to restock the return of order ' || shop_order_id || ' of the shop ' || shop FROM confirmed
+RETURNING id
 
 -- name: numbered
 -- The first comparison uses the index `shop_orders_by_number`.

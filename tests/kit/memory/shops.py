@@ -42,14 +42,14 @@ class MemoryShops:
         for row in [row for row in self.all.values() if row.order_id in order_ids]:
             self.wake(shop, row.shop_order_id)
 
-    def decide(self, shop, ids, decision, *, earlier):
+    def decide(self, shop, ids, decision, *, earlier, actor):
         rows = [row for row in self.all.values() if row.problem] if ids is None else self.rows(shop, ids)
         rows = [row for row in rows if not row.order_id and row.decision in earlier]
         for row in rows:
             self.all[row.shop_order_id] = replace(row, decision=decision, problem="", due_at=self._store.now())
         return [row.shop_order_id for row in rows]
 
-    def confirm_restock(self, shop, shop_order_id):
+    def confirm_restock(self, shop, shop_order_id, *, actor):
         rows = [row for row in self.rows(shop, [shop_order_id]) if row.problem and row.listed_restock]
         for row in rows:
             confirmed = replace(row, confirmed_restock=row.listed_restock, listed_restock=None, problem="")

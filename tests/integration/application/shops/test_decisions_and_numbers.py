@@ -67,6 +67,10 @@ def test_staff_accept_a_higher_total_and_the_forms_send_them_to_the_shop(connect
     assert shop.problems() == []
 
 
+def audited_decisions(shop):
+    return {entry.what for entry in shop.runtime.web_users().data_access_log(100) if entry.what.startswith("chose")}
+
+
 def test_staff_import_and_ignore_older_orders(connect):
     shop = connect(start=False, settings=STAFF)
     orders = [shop.fake.checkout({"CUP": 1}) for _ in range(4)]
@@ -83,6 +87,8 @@ def test_staff_import_and_ignore_older_orders(connect):
     assert "ignored 1 order(s)" in run(shop, "shops ignore main --all")
     shop.settle()
     assert ([bool(shop.id(order)) for order in orders], shop.problems()) == ([True, False, True, False], [])
+    decisions = zip(("import", "ignore", "import", "ignore"), orders, strict=True)
+    assert audited_decisions(shop) == {f"chose to {what} order {order} of the shop main" for what, order in decisions}
 
 
 def test_the_shops_number_is_shown_and_found(connect):
@@ -166,3 +172,4 @@ def test_staff_finish_each_kind_of_return_with_one_form(connect):
     shop.settle()
     assert [item.order_id for item in shop.items()] == [owed]
     assert (shop.fake.available("CUP"), shop.fake.available("TEA")) == (22, 19)
+    assert audited_decisions(shop) == {f"chose to restock the return of order {older} of the shop main"}
