@@ -1,0 +1,159 @@
+"""A new installation with the settings that `orderwright init` writes, on PostgreSQL, with a movable clock.
+
+    shop.init("--payment-service none ...", stripe_secret_key="...")  # the flags and the environment of `init`
+    shop.configure('return_window_days = 14')  # lines that the manual tells this shop to add
+    shop.start()
+    shop.run("stock receive MAIN CUP 10 --delivery d1")
+    shop.dashboard().submit("/orders/A-1", "/orders/A-1/hold")
+    shop.wait(hours=1, every=timedelta(minutes=1))
+
+The worker, the webhook inbox and the projector are those of `orderwright run`, with the real adapters, retries and
+circuit breakers. They run in the test's thread, and only during `work`, which `run` and `wait` call.
+"""
+
+import json
+import shlex
+from contextlib import ExitStack
+from datetime import datetime, time, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from typer.testing import CliRunner
+
+from orderwright.application.attention.queries import AttentionItem
+from orderwright.application.settings.loader import load
+from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard.app import Dashboard
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.workers.step_worker.mailbox import WakeUp
+from tests.kit.web.browser import Browser
+from tests.kit.web.users import PASSWORD, add_users
+from tests.system.ordinary_shops.clock import Clock
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+SINGLE_THREAD_SETTINGS = {"call_threads": 0, "lease_s": 86_400}
+"""The worker makes its calls in the test's thread, and the clock extends its lease."""
+MAX_ROUNDS = 200
+
+
+class Installation:
+    """One shop's Orderwright, in the current directory.
+
+    `roles` holds the functions that `work` calls in each round. Each returns whether it did something, and a test can
+    add its own, such as a shop connector. `attention` collects every item that the needs-attention list has shown.
+    """
+
+    def __init__(self, database_url: str, clock: Clock, stack: ExitStack) -> None:
+        self.database_url = database_url
+        self.clock = clock
+        self.first_day = clock.now().date() - timedelta(days=1)  # in any time zone
+        self.roles: list[Callable[[], object]] = []
+        self.attention: dict[tuple[str | None, str], AttentionItem] = {}
+        self._processes = stack.enter_context(ExitStack())
+        self._is_running = False
+
+    def init(self, flags: str, **environment: str) -> None:
+        """Run `orderwright init`, and add one dashboard user per role. `environment` holds settings by name."""
+        settings = {"database_url": self.database_url, **environment}
+        self.run(f"init {flags}", env={f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()})
+        add_users(self.database_url, *Role)
+
+    def configure(self, toml: str) -> None:
+        """Append lines to the settings file. They apply from the next `start`."""
+        with Path("orderwright.toml").open("a", encoding="utf-8") as file:
+            file.write(f"{toml}\n")
+
+    def start(self) -> None:
+        """Start the background roles, or restart them with the current settings file."""
+        self._processes.close()
+        self.runtime = self._processes.enter_context(Runtime(load(SINGLE_THREAD_SETTINGS)[0]))
+        self._store = self.runtime.storage.store()
+        process = processes.step_worker(self.runtime)
+        self._worker = process.worker
+        self._inbox = process.inbox or self.runtime.webhooks.processor(self.runtime.messaging.wakeup_sender())
+        self._processes.callback(self._worker.calls.close)
+        self._processes.callback(self._worker.lease.release)
+        projections = self.runtime.storage.projections()
+        projections.install()
+        self._projector = projections.projector_without_leases()
+        self._processes.callback(self._projector.close)
+        self._dashboard = Dashboard(self.runtime)
+        self._is_running = True
+        self.work()
+
+    # --- people ---
+
+    def run(self, line: str, *, code: int = 0, **options: Any) -> str:
+        """Run a CLI command, check its exit code, let the roles work, and return the command's standard output."""
+        result = CliRunner().invoke(app, shlex.split(line), catch_exceptions=False, **options)
+        assert result.exit_code == code, result.output
+        if self._is_running:
+            self.work()
+        return result.stdout
+
+    def rows(self, line: str) -> Any:
+        """Run a CLI command with `--json`, and return its parsed output."""
+        return json.loads(self.run(f"{line} --json"))
+
+    def dashboard(self, role: Role = Role.OPERATE) -> Browser:
+        """Sign in to the dashboard. A session ends overnight. Call `work` after a form."""
+        browser = Browser(self._dashboard)
+        assert browser.sign_in(role.value, PASSWORD).status_code == 303
+        return browser
+
+    def open_items(self) -> list[AttentionItem]:
+        """Return the current needs-attention list, oldest first."""
+        return list(reversed(self.runtime.queries.attention.page(limit=1000).items))
+
+    # --- time ---
+
+    def wait(self, *, every: timedelta | None = None, **duration: float) -> None:
+        """Let time pass, and let the roles work at the end and at the interval `every`. Takes `timedelta` arguments."""
+        remaining = timedelta(**duration)
+        while remaining > timedelta(0):
+            step = min(every or remaining, remaining)
+            self.clock.advance(step)
+            self.work()
+            remaining -= step
+
+    def wait_until(self, hour: int, minute: int = 0) -> None:
+        """Wait until the shop's local clock next shows this time."""
+        now = self.clock.now().astimezone(self.runtime.settings.zone)
+        target = datetime.combine(now.date(), time(hour, minute), now.tzinfo)
+        self.wait(seconds=(target - now).total_seconds() % 86_400)
+
+    # --- the background roles ---
+
+    def work(self) -> None:
+        """Run the roles until none can do more without the passing of time."""
+        for _ in range(MAX_ROUNDS):
+            has_worked = [role() for role in (*self.roles, self._process_webhooks, self._run_jobs)]
+            if not any(has_worked) and not self._project():
+                break
+        else:
+            raise AssertionError(f"the roles never come to rest: {self._store.runs()}")
+        for item in self.open_items():
+            self.attention.setdefault((item.order_id, item.key), item)
+
+    def _process_webhooks(self) -> bool:
+        self._inbox._poll_provider()
+        return self._inbox.process_batch() > 0
+
+    def _run_jobs(self) -> bool:
+        """Do the relay's work, and run one iteration of the worker. An open circuit breaker can leave due jobs."""
+        now = self._store.now()
+        due = sorted({job.key.order_id for job in self._store.runs() if job.state != "dead" and job.due_at <= now})
+        if due:
+            self._worker.mailbox.put(WakeUp(due, lambda: None))
+        batches = self._worker.counters.batches
+        self._worker._apply_settings()
+        self._worker.loop.run_once()
+        return self._worker.counters.batches > batches or len(self._worker.loop.in_flight) > 0
+
+    def _project(self) -> bool:
+        result = self._projector.advance()
+        assert not result.stopped, result.stopped
+        return bool(result.more or result.held_back)
