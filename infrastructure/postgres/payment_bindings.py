@@ -2,11 +2,17 @@
 
 from collections.abc import Mapping, Sequence
 
+from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.application.ports.payment_bindings import InstallationRecord
 from orderwright.infrastructure.postgres.database import Database
 
 _ORDERS_OF = "SELECT payment, order_id FROM payment_bindings WHERE payment = ANY (%s)"
-_BIND = "INSERT INTO payment_bindings (payment, order_id) VALUES (%s, %s) ON CONFLICT DO NOTHING"
+# Sorting prevents deadlocks between concurrent batches.
+_BIND = """
+    INSERT INTO payment_bindings (payment, order_id)
+    SELECT * FROM unnest(%s::text[], %s::text[]) ORDER BY 1
+    ON CONFLICT DO NOTHING
+"""
 _ONLY_REUSABLE = """
     SELECT coalesce(NOT bool_or(data ?| '{taken,one_use}'), false)
     FROM (SELECT data FROM events WHERE type = 'Authorized' ORDER BY position DESC LIMIT 1000) AS latest
@@ -20,15 +26,14 @@ class PostgresPaymentBindings:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._bind_in_shared_commit = CallBatcher(self._bind_all)
 
     def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
         # A plan cached while the table was small would scan all of it.
         return dict(self._database.rows(_ORDERS_OF, [list(payments)], prepare=False))
 
     def bind(self, payment: str, order_id: str) -> str:
-        while (owner := self.orders_of([payment]).get(payment)) is None:
-            self._database.execute(_BIND, [payment, order_id])
-        return owner
+        return self._bind_in_shared_commit((payment, order_id))
 
     def has_only_reusable_tokens(self) -> bool:
         return bool(self._database.rows(_ONLY_REUSABLE, prepare=False)[0][0])
@@ -36,3 +41,13 @@ class PostgresPaymentBindings:
     def installation(self) -> InstallationRecord:
         [(installation_id, legacy_keys, shared_payments)] = self._database.rows(_INSTALLATION)
         return InstallationRecord(id=installation_id, legacy_keys=legacy_keys, shared_payments=shared_payments)
+
+    def _bind_all(self, claims: Sequence[tuple[str, str]]) -> list[str]:
+        """Return the owner of each claim's payment. Of several claims to a new payment, the first gets it."""
+        payments = [payment for payment, _ in claims]
+        while True:
+            owners = self.orders_of(payments)
+            new = {payment: order_id for payment, order_id in reversed(claims) if payment not in owners}
+            if not new:
+                return [owners[payment] for payment in payments]
+            self._database.execute(_BIND, [list(new), list(new.values())])

@@ -58,6 +58,16 @@ def test_a_changed_token_is_bound_but_a_rejected_order_binds_nothing(stripe_shop
     assert bound == {"pi_1": "a", "pi_2": "b", "pi_3": "b"}
 
 
+def test_concurrent_claims_to_a_payment_all_learn_its_one_owner(stripe_shop):
+    bindings = stripe_shop.store.payment_bindings
+    claims = [(f"pay_{number // 4}", f"order-{number}") for number in range(80)]
+    with ThreadPoolExecutor(16) as pool:
+        owners = list(pool.map(lambda claim: bindings.bind(*claim), claims))
+    stored = bindings.orders_of([payment for payment, _ in claims])
+    assert owners == [stored[payment] for payment, _ in claims]
+    assert set(stored.items()) <= set(claims)
+
+
 def test_parallel_submitters_and_workers_use_each_payment_once(stripe_shop, stripe_account):
     payments = [stripe_account.paid() for _ in range(10)]
     batches = [{f"{n}-{payment}": payment for payment in payments[:: (-1) ** n]} for n in range(4)]
