@@ -98,7 +98,9 @@ class StockTable:
         count = total = 0
         has_only_flags = True
         for location, cells, _ in rows:
-            warehouse, sku, quantity = cells["warehouse"], cells[sku_column], cells[quantity_column]
+            warehouse = cells["warehouse"]
+            sku = cells[sku_column]
+            quantity = cells[quantity_column]
             if self.warehouse and sku:
                 if warehouse not in {"", self.warehouse}:
                     raise CommandRefused(
