@@ -26,7 +26,6 @@ RETURNS, WAREHOUSE, DASHBOARD, ORDERS, STOCK = (
     Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders", "stock")
 )
 LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
-NEW_ADDRESS = {"name": "Test Customer", "street": "2 Test Street", "city": "Leeds", "country": "GB"}
 
 
 @pytest.fixture(scope="session")
@@ -43,7 +42,7 @@ class DocumentedPipeline:
         pipeline.configure_services(sample_labels=True)
         for line in LINES:
             pipeline.receive_stock(line["sku"], 100)
-        Path("address.json").write_text(json.dumps(NEW_ADDRESS), encoding="utf-8")
+        ORDERS.write_files(Path())
 
     def submit(self, *order_ids, deliver=True, **changes):
         for order_id in order_ids:
@@ -366,7 +365,33 @@ def test_an_order_is_corrected_and_refunded(shop):
     shop.submit("WEB-2001")
     refund, _settle = ORDERS.shell_blocks_under("Refund a payment")
     shop.run(refund * 2)
-    assert shop.order("WEB-2001").refunded == 500
+    assert shop.order("WEB-2001").refunded == 1000
+    shop.run(f"{refund.strip()} --key ticket-17\n" * 2)
+    assert shop.order("WEB-2001").refunded == 1500
+
+
+def test_a_phone_order_is_paid_by_bank_transfer_invoice_or_card(shop):
+    [submit] = ORDERS.shell_blocks_under("Enter a phone order")
+    shop.run(submit)
+    order = json.loads(Path("phone-order.json").read_text(encoding="utf-8"))
+    [transfer] = order.pop("settled")
+    invoice = transfer | json.loads("{" + ORDERS.span('"by"') + "}")
+    shop.client.submit(order | {"order_id": "PHONE-2", "settled": [invoice]})
+    shop.client.submit(order | {"order_id": "PHONE-3", "payment": {"token": "tok_visa_4242"}})
+    shop.pipeline.run_until_idle()
+    orders = [shop.order(f"PHONE-{number}") for number in (1, 2, 3)]
+    assert [order.outcome for order in orders] == ["delivered"] * 3
+    assert [order.captured for order in orders] == [0, 0, 2480]
+    methods = {row["order_id"]: row["payment_method"] for row in shop.shell.json("report", "sales")}
+    assert methods == {"PHONE-1": "Bank transfer", "PHONE-2": "Invoice", "PHONE-3": "gateway"}
+
+    shop.run("payments refund PHONE-2 --all")
+    assert shop.attention() == [("PHONE-2", "money_owed")]
+    assert "refund" not in shop.run("orders emails PHONE-2 --json")
+    [item] = shop.shell.json("attention", "list")
+    shop.run(item["command"])
+    assert shop.attention() == []
+    assert "refund" in shop.run("orders emails PHONE-2 --json")
 
 
 def test_csv_files_change_stock_and_cancel_orders(shop):
@@ -386,7 +411,10 @@ def test_an_order_on_the_pick_list_is_edited(shop):
     for sku in ("CUP-RED", "SAUCER"):
         shop.pipeline.receive_stock(sku, 10)
     shop.submit("WEB-2003")
-    shop.run(*ORDERS.shell_blocks_under("Edit an order"))
+    [edits] = ORDERS.shell_blocks_under("Edit an order")
+    _, _, preview = shop.shell.call(*shlex.split(edits.splitlines()[0])[1:])
+    assert "revision 1" in preview
+    shop.run(edits)
     shop.run("parcels shipped WEB-2003")
     order = shop.order("WEB-2003")
     assert {line.sku: line.shipped for line in order.lines} == {"CUP-BLUE": 0, "TEA": 0, "CUP-RED": 3, "SAUCER": 2}

@@ -1,4 +1,4 @@
-"""Rehearsals on the fake services: the settings for going live, and the simulator option for a restore."""
+"""Rehearsals on the fake services: the settings for going live, and the simulator's option for a manual warehouse."""
 
 import shlex
 from contextlib import closing
@@ -17,7 +17,7 @@ from tests.kit.waiting import await_that
 pytestmark = pytest.mark.process
 
 GOING_LIVE = Page("docs/operations/one-server.md")
-REHEARSAL = shlex.split(Page("docs/operations/backup.md").span("--behaviour"))
+REHEARSAL = shlex.split(GOING_LIVE.span("orderwright simulator"))[-2:]
 
 
 def test_init_accepts_the_fakes_and_doctor_reaches_them(tmp_path, database, stripe_account):

@@ -4,8 +4,11 @@ import re
 from pathlib import Path
 
 import pytest
+from pydantic import BaseModel
 
 from orderwright.application.settings.loader import PREFIX, load
+from orderwright.application.settings.shipping_settings import ProductSettings, SenderSettings, WarehouseSettings
+from orderwright.application.settings.shop_settings import ShopSettings
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page
 
@@ -28,6 +31,30 @@ def test_reference_lists_every_setting_with_its_default() -> None:
     given = {f"{PREFIX}{name.upper()}": default for name, default in listed.items() if default}
     assert load(environment=given)[0] == defaults
     assert all(getattr(defaults, name) in (None, "", (), {}) for name, default in listed.items() if not default)
+
+
+@pytest.mark.parametrize(
+    ("model", "page", "heading"),
+    [
+        (ProductSettings, REFERENCE, "Products"),
+        (SenderSettings, REFERENCE, "Warehouse addresses"),
+        (WarehouseSettings, REFERENCE, "Warehouses"),
+        (ShopSettings, Page("docs/how-to/connect-a-shop.md"), "Settings"),
+    ],
+)
+def test_the_manual_lists_every_key_of_a_table(model: type[BaseModel], page: Page, heading: str) -> None:
+    section = page.text.split(f"# {heading}\n")[1].split("\n#")[0]
+    first_column = " ".join(re.findall(r"(?m)^\| (`.*?) \|", section))
+    assert set(re.findall(r"\w+", first_column)) == set(model.model_fields)
+
+
+@pytest.mark.parametrize("service", ["payment", "carrier", "warehouse", "risk", "mail"])
+def test_reference_lists_every_built_in_service(service: str) -> None:
+    name = f"{service}_service"
+    [constraint] = type(load(environment={})[0]).model_fields[name].metadata
+    built_in = re.findall(r"(?<=[(|])[a-z]+(?=\|)", constraint.pattern)
+    [row] = re.findall(rf"(?m)^\| `{name}` \|(.*)", REFERENCE.text)
+    assert set(re.findall(r"`([a-z]+)`", row)) == set(built_in)
 
 
 @pytest.mark.process
