@@ -402,7 +402,7 @@ def test_csv_files_change_stock_and_cancel_orders(shop):
     for _ in range(2):
         shop.run("stock receive --file in.csv --delivery truck-3")
         shop.run("stock adjust --file count.csv --key count-2026-06")
-        shop.run(ORDERS.span("orders cancel --file"))
+        shop.run(Page("docs/reference/file-formats.md").span("orders cancel --file"))
     assert (shop.client.get_stock("TEA").available, shop.order("A-1").outcome) == (107, "cancelled")
 
 
