@@ -206,10 +206,7 @@ def queues(depths: Mapping[str, int | None], kind: str) -> Iterator[Finding]:
         yield Finding.warn("broker", f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
         why = f"{kind}: {len(missing)} queues do not exist yet"
-        fix = (
-            "start an Orderwright process, such as `orderwright relay`; the process creates the missing "
-            "queues at startup"
-        )
+        fix = "start `orderwright run` or a worker, which creates the missing queues"
         yield Finding.warn("broker", why, fix=fix)
     else:
         yield Finding.ok("broker", f"{kind}: {len(depths)} queues, {waiting} messages")

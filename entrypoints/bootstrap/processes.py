@@ -54,7 +54,7 @@ def step_worker(
     if gateways is None:
         runtime.gateway.require_settings()
     durability = runtime.storage.durability()
-    if gateways is None:  # a test pipeline has a temporary database
+    if gateways is None and not runtime.is_dry_run:  # a test pipeline has a temporary database
         log_durability(durability)
     process_config.check_business_rules(runtime.settings)
     steps, inbox = set(steps), None
@@ -101,7 +101,9 @@ def intake_consumer(runtime: "Runtime", heartbeat: HeartbeatPort | None = None) 
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.replies import ReplySender
 
-    log_durability(runtime.storage.durability())
+    durability = runtime.storage.durability()
+    if not runtime.is_dry_run:
+        log_durability(durability)
     broker, live = runtime.messaging.broker_with_queues(), runtime.live_settings.watcher()
     replies, dlq_publisher = broker.publisher(), broker.publisher()
     runtime.on_close(replies.close)

@@ -65,8 +65,11 @@ def test_doctor_before_the_first_start_passes_and_creates_nothing(program, datab
             f'alert_mail = "staff@shop.example"\nmetrics_address = "127.0.0.1:{occupied.getsockname()[1]}"'
         )
         before = connection.execute(tables).fetchone()
-        report = findings(program)
+        result = program.call("doctor", "--json")
         assert connection.execute(tables).fetchone() == before
+    report = {finding["check"]: finding for finding in result.json()}
+    assert "fsync=" not in result.err  # the log line of a starting worker
+    assert "`orderwright run`" in report["broker"]["fix"]
     assert report["startup"]["state"] == "ok", report["startup"]
     assert "stopped" not in report
     assert not (program.folder / "heartbeats").exists()
