@@ -36,12 +36,18 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
         key = f"shortfall-{money.shortfall}"
         cause = "lost in a dispute" if money.lost else "refunded at the provider"
         reason = "Goods shipped" if view.handed_over() else "Staff paid the customer back"
+        may_be_intended = view.handed_over() and not money.lost
         yield Item(
             kind=Kind.SHORTFALL,
             key=key,
             tag=Text(amount, " short"),
             problem=Text(f"{reason}, but ", amount, f" was {cause}"),
-            action="Recover the goods or the money, or accept the loss; then dismiss this item.",
+            action=(
+                "If your staff meant to make this refund, dismiss this item. Otherwise, first try to recover the goods "
+                "or the money."
+                if may_be_intended
+                else "Recover the goods or the money, or accept the loss; then dismiss this item."
+            ),
             actions=(dismiss_action(view, key),),
             amount=amount,
         )
