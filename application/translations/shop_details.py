@@ -39,10 +39,13 @@ class ShopDetails:
 
 def address_lines(address: Address, locale: Locale) -> list[str]:
     """Return the lines of a postal address, with the country's name in the reader's language."""
-    if address.country in _POSTAL_CODE_LAST:
-        town = [address.city, address.region, address.postal_code]
-    else:
-        town = [address.postal_code, address.city, address.region]
+    town = town_line(address.city, address.region, address.postal_code, address.country)
     country = locale.territories.get(address.country, address.country)
-    lines = (address.company, address.name, address.street, address.street2, " ".join(filter(None, town)), country)
+    lines = (address.company, address.name, address.street, address.street2, town, country)
     return [line for line in lines if line]
+
+
+def town_line(city: str, region: str | None, postal_code: str | None, country: str) -> str:
+    """Return the city, region and postal code in the order that the country's post uses."""
+    parts = (city, region, postal_code) if country in _POSTAL_CODE_LAST else (postal_code, city, region)
+    return " ".join(filter(None, parts))

@@ -29,7 +29,7 @@ from orderwright.application.settings.branding import Asset, read_logo, shop_nam
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.translations.catalogs import ENGLISH, Catalogs, load_catalogs
 from orderwright.application.translations.po_file import Texts, Translation
-from orderwright.application.translations.shop_details import ShopDetails
+from orderwright.application.translations.shop_details import ShopDetails, town_line
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import Totals
 from orderwright.domain.returns import ReturnReason
@@ -101,6 +101,7 @@ class PageRenderer:
             money=lambda value: amount(value.amount, value.currency, locale_),
             days=lambda count: format_unit(count, "duration-day", locale=locale_),
             country=lambda code: locale_.territories.get(code, code),
+            town_line=town_line,
         )
 
     def _render_samples(self) -> None:

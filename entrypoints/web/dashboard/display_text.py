@@ -7,6 +7,7 @@ from orderwright.application.orders.order_status import has_undelivered
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
+from orderwright.application.translations.shop_details import town_line
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import CancelReason, SettledElsewhere
 from orderwright.domain.outside_text import PLACEHOLDER
@@ -23,6 +24,7 @@ __all__ = [
     "describe_service",
     "in_words",
     "spaced",
+    "town_line",
 ]  # templates use these imported names
 
 SHOP_PAGES: Mapping[str, str] = {
@@ -207,6 +209,11 @@ def status(name: str) -> str:
     if isinstance(name, CancelReason):
         return _CANCEL_REASONS.get(name, name.value)
     return _STATUSES.get(name) or spaced(name).lower()
+
+
+def entered_choice(value: str) -> str:
+    """Return the label that a form shows for a submitted reason or problem."""
+    return status(CancelReason(value) if value in _CANCEL_REASONS else value)
 
 
 def means_of_payment(part: SettledElsewhere) -> str:

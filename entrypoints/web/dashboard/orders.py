@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any
 
 import orjson
+from babel import Locale
 from werkzeug import Request
 
 from orderwright.application.amounts import parse_decimal_or_minor_units
@@ -31,6 +32,7 @@ from orderwright.application.shipping.commands import DeliveryOutcome, RecordDel
 from orderwright.application.shipping.pick_list import order_texts
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.application.submission import parse_ship_to
+from orderwright.application.translations.shop_details import address_lines
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -115,6 +117,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "amounts": _line_amounts(order),
         "breakdown": _edited_breakdown(order),
         "total": current_total(view),
+        "is_checkout_unverified": _is_checkout_unverified(order, runtime.handler().policy.paid_before),
         "balance_rows": balance_rows(order),
         "payments": list(payment_records(order)),
         "tracking_url": queries.tracking_url(),
@@ -209,6 +212,15 @@ def current_total(view: OrderView) -> int:
 
 def _edited_out(view: OrderView) -> Counter[int]:
     return by_line(as_ordered(view.placed.bundles, view.order.edited_out))
+
+
+def _is_checkout_unverified(order: OrderDetail, checkout_prefixes: tuple[str, ...]) -> bool:
+    """Return whether the order names a checkout payment about which the provider has not answered yet."""
+    view = order.view
+    has_checkout = any(token.startswith(checkout_prefixes) for token in view.order.payment_tokens())
+    is_declined = any(hold.reason is HoldReason.AWAITING_PAYMENT for hold in view.order.holds.values())
+    is_pending = order.summary.payment == "none" and order.summary.outcome is None
+    return has_checkout and is_pending and not (is_declined or order.balance.paid)
 
 
 def _returned(view: OrderView) -> Counter[int]:
@@ -407,13 +419,14 @@ def record_payment(context: RequestContext, order_id: str) -> ViewResult:
 
 def address(context: RequestContext, order_id: str) -> ViewResult:
     """Change the shipping address. That needs confirmation if a parcel is already printed."""
-    command = ChangeAddress(order_id, address=parse_address(context.request), note=note(context.request))
+    entered_address = parse_address(context.request)
+    command = ChangeAddress(order_id, address=entered_address, note=note(context.request))
     view = context.order_view(order_id)
     is_pickup = view.placed.service is Service.PICK_UP
     success = "The address is saved." if is_pickup else "Unshipped units will go to the new address."
     if not any(map(is_on_paper, view.unshipped_parcels().values())):
         return _submit(context, command, success)
-    entered = ", ".join(filter(None, (context.request.form.get(name, "").strip() for name in ADDRESS)))
+    entered = ", ".join(address_lines(entered_address, Locale("en")))
     return confirm_on_order(context, command, success, "Change the address", details=[entered])
 
 

@@ -1,6 +1,7 @@
 """Dashboard pages for warehouse staff: the parcel page, parcel reports, shipping labels and packing slips."""
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -27,6 +28,8 @@ from orderwright.domain.process.payments.cash_on_delivery import payment_on_deli
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_amount, parse_id
@@ -278,9 +281,30 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
         ],
     )
     done = Redirect(f"The details of parcel {number} were saved.", "order", {"order_id": order_id})
-    return confirm_command(
-        context, command, done, subject=f"Parcel {number} of order {order_id}", action="Save and buy the label"
-    )
+    subject = f"Parcel {number} of order {order_id}"
+    entered = list(_entered_details(command, currency))
+    return confirm_command(context, command, done, subject=subject, action="Save and buy the label", details=entered)
+
+
+def _entered_details(command: commands.SetParcelDetails, currency: str) -> Iterator[str]:
+    """Describe the values for the review, because a mistyped one buys the wrong label."""
+    if command.weight_g:
+        yield f"Weight: {command.weight_g:,} g"
+    if command.size_cm:
+        yield f"Size: {' x '.join(f'{length:g}' for length in command.size_cm)} cm"
+    if command.service:
+        yield f"Service, at any price: {command.service}"
+    if command.export_exemption:
+        yield f"Export exemption: {command.export_exemption}"
+    for entry in command.customs:
+        if entry.hs_code:
+            yield f"HS code of line {entry.line}: {entry.hs_code}"
+        if entry.origin_country:
+            yield f"Origin of line {entry.line}: {entry.origin_country}"
+        if entry.unit_value:
+            yield Text(
+                f"Customs value per unit of line {entry.line}: ", Money(amount=entry.unit_value, currency=currency)
+            )
 
 
 def _customs_value(form: dict[str, str], line: int, currency: str) -> int:

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from orderwright.application.payments.payment_link import payment_link
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.translations.catalogs import ENGLISH, load_catalogs
+from orderwright.application.translations.shop_details import town_line
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.domain.order.prices import AmountDue, EmailDetails, PricedItem
@@ -171,6 +172,6 @@ def _server(settings: Settings, sender: Sender, tls: ssl.SSLContext | None = Non
 
 
 def _format_address(address: Address) -> str:
-    city = " ".join(filter(None, (address.postal_code, address.city)))
-    parts = (address.company, address.name, address.street, address.street2, city, address.region, address.country)
+    town = town_line(address.city, address.region, address.postal_code, address.country)
+    parts = (address.company, address.name, address.street, address.street2, town, address.country)
     return ", ".join(filter(None, parts))

@@ -119,6 +119,7 @@ def test_units_of_an_uncharged_order_are_cancelled_from_a_hint_and_leave_the_tot
     form = staff.browser.get(link).text
     assert re.findall(r'value="(\w+)" checked', form) == ["lines"]
     assert "The shop's decision" in text(form)
+    assert "The shop's decision" in text(staff.browser.review(link, "/cancel/o1", **{"line-1": "1"}).text)
 
     staff.do(c.CancelOrder("o1", lines={1: 1}))
     staff.do(c.ShipParcel("o1", parcel=1))

@@ -15,7 +15,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import OrderLine
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import PostgresPipeline, drive
-from tests.kit.web.browser import Browser
+from tests.kit.web.browser import Browser, ParsedPage
 
 
 @pytest.fixture
@@ -55,7 +55,10 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
     values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt", "price-1": "20"}
     values |= {"hs-2": "691200", "origin-2": "pt", "value-2": "20"}  # the released field is in minor units
     values |= {"service": "USPS:Priority", "export_exemption": "NOEEI 30.36"}
-    assert "were saved" in browser.follow(browser.submit("/order/o1", "/label-details/1/o1", **values))
+    review = browser.review("/order/o1", "/label-details/1/o1", **values)
+    for shown in ("Weight: 760 g", "30 x 20 x 10.5 cm", "price: USPS:Priority", "line 1: PT", "line 1: €20.00"):
+        assert shown in ParsedPage(review.text).text
+    assert "were saved" in browser.follow(browser.confirm(review))
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     request, _ = shop.world.requests(BuyLabel)[-1]
     assert (request.weight_g, request.size_cm, request.items[0].origin_country) == (760, (30, 20, 10.5), "PT")
