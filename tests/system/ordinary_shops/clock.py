@@ -21,13 +21,12 @@ MODULES_WITH_TIMERS = (
     "orderwright.infrastructure.shops.woocommerce.refunds",
 )
 """Only these get the moved monotonic clock, because a jump would end the timeouts of sockets and threads."""
-DATABASE_CLOCK = """
-    CREATE SCHEMA test;
-    CREATE TABLE test.clock AS SELECT interval '0' AS ahead;
-    CREATE OR REPLACE FUNCTION public.clock_timestamp() RETURNS timestamptz LANGUAGE plpgsql VOLATILE
-    AS $$ BEGIN RETURN pg_catalog.clock_timestamp() + (SELECT ahead FROM test.clock); END $$
+TIME_FUNCTIONS = {"clock_timestamp": "VOLATILE", "statement_timestamp": "STABLE", "now": "STABLE"}
+MOVED_FUNCTION = """
+    CREATE OR REPLACE FUNCTION public.{name}() RETURNS timestamptz LANGUAGE plpgsql {volatility}
+    AS $$ BEGIN RETURN pg_catalog.{name}() + (SELECT ahead FROM test.clock); END $$
 """
-"""The pytest plugin's database finds this function before the built-in. With a table, a jump keeps the query plans."""
+"""The pytest plugin's database finds such a function before the built-in. With a table, a jump keeps the query plans."""
 
 
 class Clock:
@@ -35,7 +34,9 @@ class Clock:
 
     def __init__(self, database_url: str, start: datetime, stack: ExitStack) -> None:
         self._database = stack.enter_context(psycopg.connect(database_url, autocommit=True))
-        self._database.execute(DATABASE_CLOCK)
+        self._database.execute("CREATE SCHEMA test; CREATE TABLE test.clock AS SELECT interval '0' AS ahead")
+        for name, volatility in TIME_FUNCTIONS.items():
+            self._database.execute(MOVED_FUNCTION.format(name=name, volatility=volatility))
         self._skipped_s = 0.0
         self._traveller = stack.enter_context(time_machine.travel(start.timestamp()))
         for cls in CLASSES_WITH_TIMERS:
