@@ -43,6 +43,7 @@ REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
 
 def pytest_configure() -> None:
     choose()  # before other processes are started
+    tune_gc()  # the collection of the tests creates many objects, but almost no garbage
 
 
 def pytest_report_header() -> str:

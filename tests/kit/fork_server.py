@@ -44,20 +44,29 @@ PRELOADED = (
     "orderwright.application.engine.job_queue_repair",
     "orderwright.application.intake.accept",
     "orderwright.application.intake.submit_file",
+    "orderwright.application.settings.loader",
     "orderwright.entrypoints.bootstrap.dependency_container",
+    "orderwright.entrypoints.bootstrap.doctor",
     "orderwright.entrypoints.bootstrap.processes",
+    "orderwright.entrypoints.bootstrap.projections",
     "orderwright.entrypoints.cli.registry",
+    "orderwright.entrypoints.web.api.app",
+    "orderwright.entrypoints.web.dashboard.app",
+    "orderwright.entrypoints.web.web_process",
+    "orderwright.infrastructure.gateways.adapter_selection",
     "orderwright.infrastructure.messaging.amqp_connection",
+    "orderwright.infrastructure.messaging.broker",
     "orderwright.infrastructure.messaging.pgmq_transport",
     "orderwright.infrastructure.postgres.projections.rebuild",
     "orderwright.infrastructure.simulator.server",
     "orderwright.workers.intake.consumer",
+    "orderwright.workers.outgoing_webhooks.process",
     "rich.progress",
     "tests.kit.checker.observer",
     "tests.kit.faults.clocks",
     "tests.kit.faults.network_namespace",
 )
-"""The CLI imports these lazily. A child that had to import them would spend part of a test's time limit on it."""
+"""The CLI imports these lazily. A child that had to import them would take up to a second longer."""
 
 
 class Child:
