@@ -14,6 +14,8 @@ PREFIXES = {f"{category}-" for category in (*ORDER_CATEGORIES, "stock", "letter"
 SPLITS = {"partition", "rpartition", "split", "rsplit"}
 OTHER_PARSING = {"startswith", "endswith", "removeprefix", "removesuffix", "index", "find"}
 NAME_NODES = (ast.Constant, ast.Name, ast.Attribute)
+LEAF_NODES = (ast.Constant, ast.Name, ast.expr_context, ast.arg, ast.alias)
+"""These are most of the nodes, and no rule matches them."""
 PROVIDER_PACKAGES = {provider.name: provider.build.__module__.rpartition(".")[0] for provider in PROVIDERS}
 
 pytestmark = pytest.mark.xdist_group("single_owners")  # so that one process parses the source
@@ -25,6 +27,8 @@ def owners():
     found = {uses_read_all: set(), handles_stream_names: set(), compares_provider_name: set(), imports_provider: set()}
     for path in (path for package in PACKAGES for path in (ROOT / package).rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            if isinstance(node, LEAF_NODES):
+                continue
             for matches, modules in found.items():
                 if matches(node):
                     modules.add(path.relative_to(ROOT).as_posix())

@@ -10,6 +10,7 @@ from tests.kit.paths import ROOT
 TESTS = ROOT / "tests"
 FOLDERS = {"unit", "integration", "features", "system", "faults", "kit"}
 MODULES = sorted(path.relative_to(TESTS) for path in TESTS.rglob("*.py"))
+IMPORT_OF_TESTS = re.compile(r"^ *(?:from|import) tests\b[^(\n]*(?:\([^)]*\))?", re.MULTILINE)
 
 
 @cache
@@ -25,7 +26,9 @@ def imports():
 
 
 def imported_names(source):
-    for node in ast.walk(ast.parse(source)):
+    """Parse only the import statements, because parsing every module takes seconds."""
+    statements = [statement.strip() for statement in IMPORT_OF_TESTS.findall(source)]
+    for node in ast.parse("\n".join(statements)).body:
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):

@@ -41,7 +41,9 @@ def firing_hits(times: int, key: str = "") -> list[int]:
 
 def points_in_source() -> list[str]:
     """Return the fail point names used in the source code."""
-    calls = [node for path in CODE for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.Call)]
+    sources = [path.read_text() for path in CODE]
+    trees = [ast.parse(source) for source in sources if "reach(" in source or "passing(" in source]
+    calls = [node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call)]
     fail_point_calls = [
         call for call in calls if isinstance(call.func, ast.Name) and call.func.id in {"reach", "passing"}
     ]

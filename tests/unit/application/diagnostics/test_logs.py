@@ -164,7 +164,8 @@ def test_printable_escapes_only_control_characters(text: str, shown: str) -> Non
 @pytest.mark.parametrize("package", ["application", "infrastructure", "workers", "entrypoints"])
 def test_every_logged_key_is_in_the_allowlist(package: str) -> None:
     """The allowlist drops unknown keys silently."""
-    trees = [ast.parse(path.read_text(encoding="utf-8")) for path in (ROOT / package).rglob("*.py")]
+    sources = [path.read_text(encoding="utf-8") for path in (ROOT / package).rglob("*.py")]
+    trees = [ast.parse(source) for source in sources if "log." in source]
     calls = [
         node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call) and _is_log_method(node.func)
     ]
