@@ -7,6 +7,7 @@ from orderwright.application.shops.stock_follower import StockFollower
 from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.entrypoints.web.dashboard.action_buttons import Button, buttons
 from orderwright.models import BundleComponent
+from tests.kit.fixtures.shops import any_storage
 from tests.kit.shop.connected import STAFF
 from tests.kit.shop.stock_history import is_stock_write, levels
 
@@ -227,6 +228,7 @@ def test_after_a_restore_a_difference_is_listed_until_the_product_is_counted(con
 
 
 @woocommerce
+@any_storage
 def test_the_units_that_a_restore_of_the_shop_puts_back_are_not_booked(connect):
     shop = connect(**FOLLOW)
     shop.order({"TEA": 1})

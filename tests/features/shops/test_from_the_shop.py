@@ -13,6 +13,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import Address
 from orderwright.imports import from_woocommerce
+from tests.kit.fixtures.shops import any_storage
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
@@ -46,6 +47,7 @@ def test_the_first_connection_needs_a_start_date_and_ships_no_history(connect):
     assert shop.problems() == []
 
 
+@any_storage
 def test_changes_become_commands_and_leave_the_operators_changes_alone(connect):
     shop = connect(settings=STAFF)
     fake, order = shop.fake, shop.order({"CUP": 4, "TEA": 2})
@@ -80,6 +82,7 @@ def test_changes_become_commands_and_leave_the_operators_changes_alone(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_the_advice_after_a_second_reduction_leaves_out_what_staff_have_repaid(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 3})
@@ -93,6 +96,7 @@ def test_the_advice_after_a_second_reduction_leaves_out_what_staff_have_repaid(c
     assert shop.problems(order) == []
 
 
+@any_storage
 def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connect, platform):
     shop = connect(settings=STAFF)
     fake, swapped, raised = shop.fake, shop.order({"CUP": 2}), shop.order({"CUP": 1})
@@ -122,6 +126,7 @@ def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connec
         assert (shop.unshipped(raised), shop.problems(raised)) == ({"CUP": 3}, [])
 
 
+@any_storage
 def test_a_refund_before_the_import_reduces_what_ships(connect):
     shop = connect()
     order = shop.fake.checkout({"CUP": 3})
@@ -131,6 +136,7 @@ def test_a_refund_before_the_import_reduces_what_ships(connect):
     assert shop.view(order).process.shop.unexplained_refunds() == 0
 
 
+@any_storage
 def test_a_refund_that_names_no_goods_holds_the_order(connect):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -190,6 +196,7 @@ def test_a_refund_of_cancelled_units_gets_an_email_unless_the_shop_sends_them(co
     assert shop.emails().count("refunded") == emails
 
 
+@any_storage
 def test_a_shipment_in_the_shop_ships_a_staff_parcel_and_holds_any_other_order(connect):
     shop = connect(settings=STAFF)
     fake, packed = shop.fake, shop.order({"CUP": 2})
@@ -205,6 +212,7 @@ def test_a_shipment_in_the_shop_ships_a_staff_parcel_and_holds_any_other_order(c
         assert any("a shipment that matches no parcel" in problem for problem in shop.problems(order))
 
 
+@any_storage
 def test_a_change_that_comes_too_late_is_listed(connect):
     shop = connect(settings=STAFF)
     cancelled, reduced, moved = orders = [shop.order({"CUP": 2}) for _ in range(3)]
@@ -221,6 +229,7 @@ def test_a_change_that_comes_too_late_is_listed(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_a_trashed_order_is_cancelled_and_a_deleted_one_is_held(connect):
     shop = connect(settings=STAFF)
     order, deleted = shop.order(), shop.order()
@@ -234,6 +243,7 @@ def test_a_trashed_order_is_cancelled_and_a_deleted_one_is_held(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_an_invalid_order_blocks_no_other_and_comes_in_once_corrected(connect):
     shop = connect()
     fake, product = shop.fake, shop.fake.add_product("JUG", stock=5)
@@ -255,6 +265,7 @@ def test_an_invalid_order_blocks_no_other_and_comes_in_once_corrected(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_an_order_that_the_shop_cannot_serve_blocks_no_other(connect):
     shop = connect()
     bad, good = (shop.fake.checkout({"CUP": 1}) for _ in range(2))
@@ -287,6 +298,7 @@ def test_an_order_from_a_file_is_recognized_under_its_own_id(connect, has_line_i
 
 
 @only_woocommerce
+@any_storage
 def test_an_id_that_a_restored_shop_uses_again_is_not_taken_for_an_edit(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -300,6 +312,7 @@ def test_an_id_that_a_restored_shop_uses_again_is_not_taken_for_an_edit(connect)
 
 
 @only_shopify
+@any_storage
 def test_an_order_comes_in_although_routing_and_the_search_index_lag(connect):
     shop = connect()
     shop.fake.routing_delay_s, shop.fake.index_lag_s = 200, 90
@@ -310,6 +323,7 @@ def test_an_order_comes_in_although_routing_and_the_search_index_lag(connect):
     assert shop.id(order)
 
 
+@any_storage
 def test_a_second_change_within_the_same_second_is_read(connect):
     shop = connect(settings=STAFF)
     order = shop.order()

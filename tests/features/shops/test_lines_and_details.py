@@ -17,6 +17,7 @@ from orderwright.domain.process import CommentAdded
 from orderwright.entrypoints.bootstrap import shops
 from orderwright.imports import from_woocommerce
 from tests.kit.docs.page import Page
+from tests.kit.fixtures.shops import any_storage
 from tests.kit.servers.woocommerce import COMPLETED_EMAIL, COMPLETED_SUBJECT
 from tests.kit.shop.connected import STAFF
 
@@ -60,6 +61,7 @@ def assert_reported(shop, expected):
         assert shop.fake.available(sku) == 20 - sum(units.get(sku, 0) for units in expected.values())
 
 
+@any_storage
 def test_a_size_change_on_either_side_or_both_is_reported(connect):
     shop = clothing_shop(connect)
     in_shop, swapped, replaced, partly, beside = [shop.order({M: 2}) for _ in range(4)] + [shop.order({M: 1, L: 1})]
@@ -79,6 +81,7 @@ def test_a_size_change_on_either_side_or_both_is_reported(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_a_swap_that_settles_a_conflict_follows_the_shops_new_line(connect):
     shop = clothing_shop(connect)
     kept, reduced, again = orders = [shop.order({M: 2}) for _ in range(3)]
@@ -97,6 +100,7 @@ def test_a_swap_that_settles_a_conflict_follows_the_shops_new_line(connect):
 
 
 @only_woocommerce
+@any_storage
 def test_a_size_change_that_staff_save_in_two_steps_is_one_edit(connect):
     shop = clothing_shop(connect)
     new_line, more_units, dearer = shop.order({M: 1}), shop.order({M: 1, L: 1}), shop.order({M: 1})
@@ -158,6 +162,7 @@ def test_orders_that_were_imported_with_a_variant_as_personalization_finish(conn
 
 
 @only_woocommerce
+@any_storage
 def test_only_what_the_sku_does_not_say_is_personalization(connect):
     shop = clothing_shop(connect)
     options = [{"name": name, "slug": name.lower(), "option": value} for name, value in zip("ABC", "xyz", strict=True)]
@@ -179,6 +184,7 @@ def test_only_what_the_sku_does_not_say_is_personalization(connect):
     assert "The options or personalization of SHIRT-M changed in the shop" in shop.problems(order)
 
 
+@any_storage
 def test_a_delivered_download_is_no_shipped_parcel(connect):
     shop = connect(settings=STAFF)
     shop.fake.add_product("EBOOK", stock=None, virtual=True)
@@ -275,6 +281,7 @@ def test_the_check_asks_a_shop_with_pickups_to_reword_its_email_about_completed_
     assert emails().state == "ok"
 
 
+@any_storage
 def test_a_changed_note_holds_the_order_once_and_is_shown_as_a_comment(connect):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -287,6 +294,7 @@ def test_a_changed_note_holds_the_order_once_and_is_shown_as_a_comment(connect):
     assert shop.problems(order) == []
 
 
+@any_storage
 def test_the_warnings_of_an_import_are_shown_and_stored(connect):
     shop = connect(settings=STAFF)
     order = shop.fake.checkout({"CUP": 1})

@@ -8,6 +8,7 @@ from orderwright.commands import CancelOrder, ReleaseOrder
 from orderwright.domain.order import Service
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.bootstrap import shops
+from tests.kit.fixtures.shops import any_storage
 from tests.kit.servers.shopify.store import PRINTER, STORE, WAREHOUSE
 from tests.kit.shop.connected import STAFF
 
@@ -26,6 +27,7 @@ def add_poster(fake, *, is_visible):
 
 
 @pytest.mark.parametrize("modifies_order", [False, True])
+@any_storage
 def test_the_next_poll_follows_a_hold_and_its_release(connect, modifies_order):
     shop = connect(settings=STAFF)
     shop.fake.hold_modifies_order = modifies_order
@@ -45,6 +47,7 @@ def test_the_next_poll_follows_a_hold_and_its_release(connect, modifies_order):
     assert shop.fake.request_count - requests == 2, "an unchanged order is listed twice, and not read again"
 
 
+@any_storage
 def test_the_webhook_of_a_fulfillment_order_holds_its_order_without_a_poll(connect):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -57,6 +60,7 @@ def test_the_webhook_of_a_fulfillment_order_holds_its_order_without_a_poll(conne
     assert not shop.connector.store.has_unread("main")
 
 
+@any_storage
 def test_a_risky_order_waits_for_its_assessment_and_then_for_an_operator(connect):
     shop = connect(settings=STAFF)
     order = shop.fake.checkout_authorized({"CUP": 1})
@@ -73,6 +77,7 @@ def test_a_risky_order_waits_for_its_assessment_and_then_for_an_operator(connect
     assert shop.problems(order) == []
 
 
+@any_storage
 def test_a_dispute_holds_the_unshipped_goods(connect):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -82,6 +87,7 @@ def test_a_dispute_holds_the_unshipped_goods(connect):
     assert "disputed" in shop.problems(order)[0]
 
 
+@any_storage
 def test_a_shipped_order_is_listed_until_its_payment_is_captured(connect):
     shop = connect(settings=STAFF)
     order = shop.fake.checkout_authorized({"CUP": 1})
@@ -98,6 +104,7 @@ def test_a_shipped_order_is_listed_until_its_payment_is_captured(connect):
 
 
 @pytest.mark.parametrize("succeeds", [True, pytest.param(False, marks=pytest.mark.night)])
+@any_storage
 def test_a_pending_refund_is_named_and_read_again(connect, succeeds):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -116,6 +123,7 @@ def test_a_pending_refund_is_named_and_read_again(connect, succeeds):
 
 
 @pytest.mark.parametrize("is_included", [pytest.param(False, marks=pytest.mark.night), True])
+@any_storage
 def test_a_setting_includes_test_orders(connect, is_included):
     shop = connect(**({"include_test_orders": True} if is_included else {}))
     order = shop.fake.checkout({"CUP": 1})
@@ -126,6 +134,7 @@ def test_a_setting_includes_test_orders(connect, is_included):
 
 
 @pytest.mark.parametrize("is_visible", [False, pytest.param(True, marks=pytest.mark.night)])
+@any_storage
 def test_our_part_ships_if_a_fulfillment_service_has_the_rest(connect, is_visible):
     shop = connect(settings=STAFF, publish_stock=True)
     add_poster(shop.fake, is_visible=is_visible)
@@ -160,6 +169,7 @@ def test_a_parcel_of_the_fulfillment_service_and_a_refund_of_our_part_are_no_con
     assert [item.kind for item in shop.items()] == [Kind.MONEY_OWED]  # an operator decides about the shipping fee
 
 
+@any_storage
 def test_a_line_that_moves_to_another_location_holds_the_order_until_it_is_cancelled_here(connect):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -188,6 +198,7 @@ def test_a_line_that_moves_here_after_the_import_is_listed(connect):
 
 
 @pytest.mark.parametrize("is_automatic", [False, pytest.param(True, marks=pytest.mark.night)])
+@any_storage
 def test_virtual_lines_are_fulfilled_with_the_last_parcel(connect, is_automatic):
     shop = connect(settings=STAFF)
     fake = shop.fake
@@ -216,6 +227,7 @@ def test_a_gift_card_is_left_to_the_shops_staff(connect):
     assert [line.sku for line in shop.fake.orders[order].unshipped] == ["CARD"]
 
 
+@any_storage
 def test_the_delivery_method_decides_between_pickup_and_shipping(connect):
     shop = connect(settings=STAFF)
     cases = [
@@ -234,6 +246,7 @@ def test_the_delivery_method_decides_between_pickup_and_shipping(connect):
     assert "'Bicycle courier' is a local delivery" in warning
 
 
+@any_storage
 def test_a_refund_of_one_unit_and_a_further_amount_holds_the_other_units(connect):
     shop = connect(settings=STAFF)
     order = shop.order()

@@ -25,6 +25,7 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.entrypoints.bootstrap import Runtime, shops
 from orderwright.entrypoints.bootstrap.testing import REQUIRED_SETTINGS
 from orderwright.imports import from_woocommerce
+from tests.kit.fixtures.shops import any_storage
 from tests.kit.servers.fake_shop import is_report
 from tests.kit.shop.connected import STAFF
 
@@ -34,6 +35,7 @@ shopify = pytest.mark.parametrize("platform", ["shopify"])
 
 @woo
 @pytest.mark.parametrize("status", ["processing", "completed"])
+@any_storage
 def test_a_refund_just_before_the_parcel_leaves_is_listed(connect, status):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2, "TEA": 1})
@@ -45,6 +47,7 @@ def test_a_refund_just_before_the_parcel_leaves_is_listed(connect, status):
 
 
 @woo
+@any_storage
 def test_a_completion_holds_the_rest_after_an_earlier_conflict(connect):
     shop = connect()
     shop.fake.add_product("JUG", stock=5)
@@ -79,6 +82,7 @@ def test_a_file_order_that_was_cancelled_before_the_start_date_is_stopped(connec
 
 
 @pytest.mark.parametrize("kind", ["virtual", "goodwill"])
+@any_storage
 def test_a_refund_for_something_else_does_not_settle_a_later_cancellation(connect, kind):
     shop = connect(settings=STAFF)
     shop.fake.add_product("EBOOK", price=995, stock=None, virtual=True)
@@ -95,6 +99,7 @@ def test_a_refund_for_something_else_does_not_settle_a_later_cancellation(connec
     assert any("9.95 is owed" in problem for problem in shop.problems(order)), shop.problems(order)
 
 
+@any_storage
 def test_a_shop_refund_settles_its_debt_after_another_was_paid_another_way(connect):
     shop = connect()
     order = shop.order({"CUP": 3})
@@ -110,6 +115,7 @@ def test_a_shop_refund_settles_its_debt_after_another_was_paid_another_way(conne
     assert [(item.problem, item.action) for item in shop.items(order)] == []
 
 
+@any_storage
 def test_units_removed_from_an_unpaid_order_are_not_owed(connect, platform):
     shop = connect(settings=STAFF, include_unpaid=True)
     order = shop.order({"CUP": 2}, **({"method": "cod"} if platform == "woocommerce" else {"paid": False}))
@@ -121,6 +127,7 @@ def test_units_removed_from_an_unpaid_order_are_not_owed(connect, platform):
 
 
 @woo
+@any_storage
 def test_units_added_by_hand_after_a_conflict_belong_to_the_shops_line(connect):
     shop = connect(settings=STAFF, publish_stock=True)
     order = shop.order({"CUP": 1})
@@ -140,6 +147,7 @@ def test_units_added_by_hand_after_a_conflict_belong_to_the_shops_line(connect):
 
 
 @pytest.mark.parametrize("between", ["hold", "other parcel"])
+@any_storage
 def test_a_report_in_doubt_is_not_repeated(connect, between):
     shop = connect(settings=STAFF)
     fake = shop.fake
@@ -167,6 +175,7 @@ def test_a_report_in_doubt_is_not_repeated(connect, between):
 
 
 @shopify
+@any_storage
 def test_an_order_that_another_location_ships_does_not_use_our_stock(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -179,6 +188,7 @@ def test_an_order_that_another_location_ships_does_not_use_our_stock(connect):
 
 
 @shopify
+@any_storage
 def test_a_shop_shipment_with_the_tracking_number_of_a_reported_parcel_is_followed(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 3})
@@ -193,6 +203,7 @@ def test_a_shop_shipment_with_the_tracking_number_of_a_reported_parcel_is_follow
 
 @woo
 @pytest.mark.parametrize("ready", [False, True])
+@any_storage
 def test_a_pickup_that_is_completed_in_the_shop_is_collected(connect, ready):
     shop = connect(settings=STAFF)
     order = shop.fake.checkout({"CUP": 1})
@@ -210,6 +221,7 @@ def test_a_pickup_that_is_completed_in_the_shop_is_collected(connect, ready):
 
 @woo
 @pytest.mark.parametrize("cause", ["cash on delivery", "paid after the connection"])
+@any_storage
 def test_goods_of_an_order_that_was_never_imported_are_not_offered_again(connect, cause):
     shop = connect(start=False, settings=STAFF, publish_stock=True)
     early = cause == "paid after the connection" and shop.fake.checkout({"CUP": 5}, paid=False)
@@ -225,6 +237,7 @@ def test_goods_of_an_order_that_was_never_imported_are_not_offered_again(connect
 
 
 @woo
+@any_storage
 def test_refunded_money_does_not_pay_for_added_units(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -235,6 +248,7 @@ def test_refunded_money_does_not_pay_for_added_units(connect):
     assert shop.problems(order), shop.unshipped(order)
 
 
+@any_storage
 def test_a_swap_in_orderwright_is_reported(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -262,6 +276,7 @@ def test_a_short_pick_of_a_bundle_is_reported(connect):
     assert (reported, [item.problem for item in shop.items(order) if item.kind == "shop_change"]) == (2, [])
 
 
+@any_storage
 def test_an_itemized_refund_of_shipped_goods_does_not_settle_a_cancelled_backorder(connect):
     shop = connect()
     shop.fake.add_product("JUG", price=995, stock=5)
@@ -288,6 +303,7 @@ def test_a_restore_recovers_two_parcels(connect):
 
 
 @woo
+@any_storage
 def test_a_completion_that_a_restored_shop_has_lost_is_listed(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -305,6 +321,7 @@ def test_a_completion_that_a_restored_shop_has_lost_is_listed(connect):
 
 
 @woo
+@any_storage
 def test_a_reused_id_with_the_same_address_is_not_cancelled(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -330,6 +347,7 @@ def test_a_refund_holds_a_replacement(connect):
 
 
 @woo
+@any_storage
 def test_a_refund_without_lines_before_the_parcel_leaves(connect):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2})
@@ -357,6 +375,7 @@ def test_problems_quote_no_personal_data(connect):
     assert not any("Private" in problem for problem in shop.problems())
 
 
+@any_storage
 def test_a_parcel_that_left_after_its_cancellation_is_reported_once_it_counts_as_paid(connect):
     shop = connect(settings=STAFF, publish_stock=True)
     order = shop.order({"CUP": 2})
