@@ -6,7 +6,7 @@ from tests.faults.simulation.parallel import run_chunk
 from tests.faults.simulation.step_scenarios import scenario_with_steps
 from tests.kit.plugins.seeds import run_seed
 
-SEEDS_PER_PART, PARTS = 10, 3
+SEEDS_PER_PART, PARTS = 5, 6
 
 
 @pytest.mark.parametrize("part", [0, *(pytest.param(part, marks=pytest.mark.night) for part in range(1, PARTS))])

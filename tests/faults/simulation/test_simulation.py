@@ -11,8 +11,8 @@ from tests.faults.simulation.run import simulate
 from tests.faults.simulation.scenario import scenario_for
 from tests.kit.plugins.seeds import run_seed
 
-SEEDS_PER_PART = 10
-PARTS = [0, *(pytest.param(part, marks=pytest.mark.night) for part in range(1, 8))]
+SEEDS_PER_PART = 5
+PARTS = [0, *(pytest.param(part, marks=pytest.mark.night) for part in range(1, 16))]
 SEEDS = (3, 15, 44)
 FINGERPRINTS = f"""
 from tests.faults.simulation.scenario import scenario_for

@@ -24,7 +24,7 @@ from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.refund_bugs import REFUND_BUGS
 
-SLOW_SEEDS = range(6, 30)
+SLOW_SEEDS = range(3, 30)
 REGRESSION_SEEDS = (
     167,  # a unit that turned up unnoticed makes an advised write-off unnecessary
     192,  # an edit cannot use an authorization that the gateway has released
@@ -69,7 +69,7 @@ def is_found(invariant, known_seed, actions=UNCHECKED_ACTIONS):
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(6), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
+    "seed", [*range(3), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
 )
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed, UNCHECKED_ACTIONS if seed in REGRESSION_SEEDS else ACTIONS)
@@ -188,7 +188,7 @@ def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, see
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), 191])]
+    "seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(2, 30), 191])]
 )
 def test_no_box_that_is_packed_from_paper_leaves_wrongly_without_a_warning(seed):
     model, violations = play(seed, PAPER_ACTIONS)

@@ -16,7 +16,7 @@ from tests.kit.payments.scenario import run
 from tests.kit.plugins.seeds import run_seed
 from tests.kit.refund_bugs import REFUND_BUGS
 
-BATCH_SIZE = 80
+BATCH_SIZE = 30
 REGRESSIONS = {
     "a lost dispute pays a settled refund whose replacement at Stripe has failed": (
         "automatic oldest: submit; edit downgrade manual; stripe_refund; lag settle_refund failed; dispute; clerk 1; "
@@ -154,7 +154,7 @@ EDIT_BUGS = {
 }
 
 
-@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 9))])
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 24))])
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
     for seed in range(first, first + BATCH_SIZE):

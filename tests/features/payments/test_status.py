@@ -105,10 +105,10 @@ def is_consistent(status, money):
     }.get(status, True)
 
 
-@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 9))])
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 24))])
 def test_the_summary_agrees_with_the_balance_in_random_histories(batch):
-    first = run_seed() * 1000 + batch * 40
-    for seed in range(first, first + 40):
+    first = run_seed() * 1000 + batch * 15
+    for seed in range(first, first + 15):
         history = generate(seed, edits=seed % 3 == 0, clerk=seed % 2 == 0)
         events = events_of(run(history).store)
         rows, views = {}, {"o1": OrderView(order_id="o1")}

@@ -3,9 +3,17 @@
 from datetime import timedelta
 from random import Random
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from hypothesis.stateful import (
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -161,5 +169,6 @@ class WholeOrders(RuleBasedStateMachine):
         finish(self.pipeline)
 
 
-WholeOrders.TestCase.settings = settings(max_examples=150, stateful_step_count=40, deadline=None)
-TestWholeOrders = WholeOrders.TestCase
+@pytest.mark.parametrize("examples", [30, pytest.param(150, marks=pytest.mark.night)])
+def test_every_order_closes_under_random_commands_and_faults(examples: int) -> None:
+    run_state_machine_as_test(WholeOrders, settings=settings(max_examples=examples, stateful_step_count=40))
