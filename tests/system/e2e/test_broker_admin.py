@@ -1,5 +1,6 @@
 """`orderwright broker`: queue setup, checks and least-privilege RabbitMQ definitions."""
 
+import json
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -35,6 +36,7 @@ pytestmark = [pytest.mark.process, pytest.mark.rabbitmq, pytest.mark.xdist_group
 
 ROLES = ("setup", "worker", "relay", "intake", "keeper", "producer", "doctor")
 VHOST = "orderwright"
+EMPTY_VHOSTS = ("fresh", "odd", "short", "half")
 
 
 def password(role: str) -> str:
@@ -51,6 +53,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RabbitNode]:
     with memory_directory(tmp_path_factory.mktemp("rabbitmq-admin")) as directory:
         node = RabbitNode(directory, required_script())
         node.start()
+        create_empty_vhosts(node, directory / "vhosts.json")
         yield node
         node.stop()
 
@@ -67,10 +70,16 @@ def run_check(url: str) -> dict[str, Finding]:
         return {entry.check: entry for entry in runtime.broker_admin.check()}
 
 
-def create_vhost(node: RabbitNode, name: str) -> str:
-    """Create a virtual host and return its URL."""
-    control(node, "add_vhost", name)
-    control(node, "set_permissions", "-p", name, "orderwright", ".*", ".*", ".*")
+def create_empty_vhosts(node: RabbitNode, file: Path) -> None:
+    """Create them all with one call, because each start of `rabbitmqctl` takes seconds."""
+    access = {"user": "orderwright", "configure": ".*", "write": ".*", "read": ".*"}
+    vhosts = [{"name": name} for name in EMPTY_VHOSTS]
+    permissions = [{"vhost": name, **access} for name in EMPTY_VHOSTS]
+    file.write_text(json.dumps({"vhosts": vhosts, "permissions": permissions}))
+    control(node, "import_definitions", str(file))
+
+
+def vhost_url(node: RabbitNode, name: str) -> str:
     return node.url.removesuffix("//") + f"/{name}"
 
 
@@ -266,7 +275,7 @@ def test_check_reports_what_it_skipped_for_lack_of_permissions(configured_node: 
 
 
 def test_setup_is_idempotent_and_passes_the_check(node: RabbitNode) -> None:
-    url = create_vhost(node, "fresh")
+    url = vhost_url(node, "fresh")
     assert {entry.state for what, entry in run_check(url).items() if what.startswith("ow_")} == {"fail"}
     with admin(url) as runtime:
         assert {new for _, new in runtime.broker_admin.setup()} == {True}
@@ -275,7 +284,7 @@ def test_setup_is_idempotent_and_passes_the_check(node: RabbitNode) -> None:
 
 
 def test_wrong_queue_type_fails_the_check_with_a_fix(node: RabbitNode, cli: Program) -> None:
-    url = create_vhost(node, "odd")
+    url = vhost_url(node, "odd")
     with Connection(url) as connection:
         connection.channel().queue_declare("ow_risk", durable=True, auto_delete=False)
     with admin(url) as runtime:
@@ -289,7 +298,7 @@ def test_wrong_queue_type_fails_the_check_with_a_fix(node: RabbitNode, cli: Prog
 
 
 def test_lower_max_length_is_only_a_warning(node: RabbitNode) -> None:
-    url = create_vhost(node, "short")
+    url = vhost_url(node, "short")
     connect(BrokerSettings(url=url, max_length=500, io_timeout_s=TIMEOUT_S)).declare([*STEP_QUEUES, "ow_orders"])
     results = run_check(url)["ow_risk"]
     assert results.state == "warn"
@@ -297,7 +306,7 @@ def test_lower_max_length_is_only_a_warning(node: RabbitNode) -> None:
 
 
 def test_check_reports_each_node_separately(node: RabbitNode) -> None:
-    url = create_vhost(node, "half")
+    url = vhost_url(node, "half")
     results = run_check(f"{url};amqp://worker:secret@{CLOSED_ADDRESS}/half")
     assert results[f"node {CLOSED_ADDRESS}"].state == "fail"
     assert results[f"node 127.0.0.1:{node.port}"].state == "ok"

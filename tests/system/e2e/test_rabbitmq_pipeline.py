@@ -62,14 +62,6 @@ def pipeline(tmp_path: Path, database: str, make_rabbitmq: Callable[[], Node]) -
     pipeline.close()
 
 
-def test_orders_from_the_broker_are_closed(pipeline: Pipeline, simulator: Simulator) -> None:
-    with pipeline.running(simulator.url):
-        pipeline.submit()
-        await_that(lambda: pipeline.count("OrderClosed") == ORDERS, within_s=TIMEOUT_S)
-    assert simulator.summary()["captured"] == {"EUR": 500 * ORDERS}
-    assert pipeline.count("OrderPlaced") == ORDERS
-
-
 def test_orders_close_when_queues_are_deleted_under_load(pipeline: Pipeline, simulator: Simulator) -> None:
     with pipeline.running(simulator.url):
         pipeline.submit()
@@ -79,3 +71,4 @@ def test_orders_close_when_queues_are_deleted_under_load(pipeline: Pipeline, sim
             rabbitmq.delete_queues(pipeline.broker_url, QUEUES)
         await_that(lambda: pipeline.count("OrderClosed") == ORDERS, within_s=TIMEOUT_S)
     assert simulator.summary()["captured"] == {"EUR": 500 * ORDERS}
+    assert pipeline.count("OrderPlaced") == ORDERS
