@@ -12,6 +12,7 @@ test-unit test: JOBS = auto
 PYTEST = $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
 # Exit code 5 means that no test was selected, which happens when ARGS matches only tests of another target.
 OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; }
+GATEWAY_TESTS := tests/integration/infrastructure/gateways
 # Without a bytecode cache, every subprocess compiles all its imports again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -55,11 +56,15 @@ check: venv-dev ## check formatting, lint, types and import contracts
 
 .PHONY: lowest
 lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allows
-	@tools/dependency_range.sh lowest-direct
+	@tools/dependency_range.sh lowest-direct $(GATEWAY_TESTS)/test_http_contract.py $(GATEWAY_TESTS)/mail
+
+.PHONY: lowest-long
+lowest-long: venv-dev ## the same, with the tests of every payment and carrier adapter
+	@tools/dependency_range.sh lowest-direct $(GATEWAY_TESTS)
 
 .PHONY: newest
 newest: venv-dev ## test the newest dependency versions that pyproject.toml allows
-	@tools/dependency_range.sh highest tests/integration/entrypoints/web/test_server.py \
+	@tools/dependency_range.sh highest $(GATEWAY_TESTS) tests/integration/entrypoints/web/test_server.py \
 		tests/integration/infrastructure/messaging/test_pgmq_broker.py tests/system/postgres/test_unresponsive_primary.py
 
 ##@ Benchmarks

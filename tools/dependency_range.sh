@@ -28,7 +28,7 @@ fi
 # With the lowest Typer, arguments lose their help text; `make test` checks that we declare it.
 "$python" -m pytest -q -p no:cacheprovider -n 2 --dist loadgroup -W default::DeprecationWarning -k "not has_help_text" "$@" \
     tests/unit/infrastructure/serialization/test_codec.py tests/unit/application/settings/test_startup_settings.py tests/unit/application/diagnostics/test_logs.py tests/unit/application/submission \
-    tests/unit/infrastructure/gateways tests/integration/infrastructure/gateways tests/unit/infrastructure/messaging/test_memory_broker.py tests/integration/infrastructure/postgres/test_pooler.py \
+    tests/unit/infrastructure/gateways tests/unit/infrastructure/messaging/test_memory_broker.py tests/integration/infrastructure/postgres/test_pooler.py \
     tests/unit/entrypoints/cli/test_help.py tests/integration/entrypoints/web/dashboard/test_auth.py tests/integration/entrypoints/web/dashboard/test_read_only_pages.py
 
 # SQLAlchemy is tested only here. Wherever it is installed, pgmq imports it, which slows the start of every process.

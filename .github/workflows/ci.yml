@@ -59,7 +59,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [test-night, chaos-long, simulate, mutants, drill, newest]
+        steps: [test-night, chaos-long, simulate, mutants, drill, lowest-long, newest]
         python: ["3.11"]
     container:
       image: python:${{ matrix.python }}-bookworm
