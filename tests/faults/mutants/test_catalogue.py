@@ -62,6 +62,7 @@ def test_no_mutant_patches_a_migration() -> None:
     assert [edit for mutant in MUTANTS for edit in mutant.edits if Path(edit.path).parent.name == "migrations"] == []
 
 
+@pytest.mark.night
 @pytest.mark.parametrize(
     "mutant",
     [candidate for candidate in MUTANTS if "migrations/functions" in str(candidate.edits)],
@@ -95,6 +96,7 @@ def test_missing_or_ambiguous_patch_text_is_an_error(tmp_path: Path) -> None:
             mutant.texts(tmp_path)
 
 
+@pytest.mark.night
 def test_patched_copy_is_imported(tmp_path: Path) -> None:
     """The patched copy must take precedence over the installed package."""
     code = copy_packages(tmp_path, {Path("domain/values.py"): "BROKEN = True\n"})

@@ -104,7 +104,7 @@ def test_workers_protect_the_orders_on_a_new_timeline_without_recover(
         assert_sequence_increased(shop, original, webhooks)
 
 
-@matrix("pg_upgrade", in_ci={("simulator", "pg_upgrade")})
+@matrix("pg_upgrade", in_ci=set())
 def test_recover_finds_and_holds_nothing_after_an_upgrade(
     originals: Originals, providers: str, method: str, tmp_path: Path
 ) -> None:

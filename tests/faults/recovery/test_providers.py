@@ -62,8 +62,17 @@ class Shipments(Facts):
         return next((parcel for parcel in self.parcels if parcel.tracking not in reported), None)
 
 
-@pytest.mark.parametrize("kind", ["checkout", "saved card", "prepaid"])
-@pytest.mark.parametrize("multicapture", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "multicapture"),
+    [
+        ("checkout", False),
+        ("checkout", True),
+        ("saved card", False),
+        pytest.param("saved card", True, marks=pytest.mark.night),
+        ("prepaid", False),
+        pytest.param("prepaid", True, marks=pytest.mark.night),
+    ],
+)
 def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_goods(
     open_shop, restore, kind, multicapture
 ):

@@ -159,6 +159,7 @@ def test_mypy_accepts_the_examples_and_reports_misspellings(project):
     assert errors == wrong_lines("mypy"), result.stdout + result.stderr
 
 
+@pytest.mark.night
 def test_pyright_accepts_the_examples_and_reports_misspellings(project, programs):
     (project / "pyrightconfig.json").write_text(json.dumps({"reportUnnecessaryComparison": "error"}))
     result = run(programs / "pyright", "--pythonpath", sys.executable, at=project)

@@ -101,7 +101,9 @@ def test_worker_shuts_down_in_time_without_its_database(
     assert "drained" in result.err or "grace period expired" in result.err  # it may be waiting for a connection
 
 
-@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
+@pytest.mark.parametrize(
+    ("number", "code"), [(signal.SIGINT, 130), pytest.param(signal.SIGTERM, 143, marks=pytest.mark.night)]
+)
 def test_second_signal_exits_immediately(
     standalone: Program,
     simulator: Simulator,

@@ -98,6 +98,7 @@ def test_resumed_old_primary_is_rejected_once_the_new_one_is_known(
     old.close()
 
 
+@pytest.mark.night
 def test_idle_connections_leave_the_old_primary(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     """The old primary would confirm messages and settings changes that no other process receives."""
     former = pair.primary
@@ -124,6 +125,7 @@ def test_idle_connections_leave_the_old_primary(pair: PrimaryAndReplica, store: 
     settings.close()
 
 
+@pytest.mark.night
 def test_read_only_connection_is_discarded(pair: PrimaryAndReplica) -> None:
     with pytest.raises(StoreUnavailable):
         connect(pair.replica_dsn, application="test")
@@ -157,6 +159,7 @@ def is_writable(dsn: str) -> bool:
     return False
 
 
+@pytest.mark.night
 def test_stale_standby_flag_from_pgbouncer_is_ignored(pair: PrimaryAndReplica, poolers: list[PgBouncer]) -> None:
     """PgBouncer caches `in_hot_standby` from its first server connection (PgBouncer issue 859)."""
     pooled_dsn = poolers[1].dsn_for(pair.dsn)
@@ -180,6 +183,7 @@ def test_primary_is_found_among_several_poolers(pair: PrimaryAndReplica, poolers
     await_that(lambda: is_writable(both))
 
 
+@pytest.mark.night
 def test_clone_does_not_mark_its_original_as_stale(pair: PrimaryAndReplica) -> None:
     """A restored base backup keeps the system identifier but starts a new timeline."""
     pair.cut_replica()
@@ -212,6 +216,7 @@ def test_lost_fencing_tokens_and_owner_ids_are_not_reused(pair: PrimaryAndReplic
     assert min(epoch for _, epoch in fresh) > max(epoch for _, epoch in lost)
 
 
+@pytest.mark.night
 def test_lost_settings_change_is_reverted_with_a_newer_version(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     with closing(PostgresSettings(pair.dsn)) as settings:
         kept = settings.change(0, {"a": 1}, who="test", why="kept", request="1")

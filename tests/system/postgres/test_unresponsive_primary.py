@@ -24,6 +24,7 @@ def connection(pair: PrimaryAndReplica) -> Iterator[Connection]:
         yield connection
 
 
+@pytest.mark.night
 def test_statement_on_a_frozen_primary_ends_after_a_promotion(pair: PrimaryAndReplica, connection: Connection) -> None:
     with pair.primary.frozen():
         pair.promote()

@@ -36,6 +36,7 @@ from orderwright.models import BundleComponent
 from tests.integration.entrypoints.client.blocking_client import blocking_client
 from tests.integration.entrypoints.client.forking_program import FORKING_PROGRAM
 from tests.kit.corpus import document
+from tests.kit.fixtures.api import connect_arguments
 from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.dead_letters import create_dead_letters
@@ -43,9 +44,18 @@ from tests.kit.shop.pipeline import drive
 from tests.kit.shop.store_pickup import submit as submit_pickup
 
 
-@pytest.fixture(params=[Client.connect, blocking_client], ids=["sync", "async"])
-def client(request, target):
-    with request.param(**target) as client:
+@pytest.fixture(
+    params=[
+        pytest.param((Client.connect, "postgresql"), id="sync-postgresql"),
+        pytest.param((Client.connect, "http"), id="sync-http", marks=pytest.mark.night),
+        pytest.param((blocking_client, "postgresql"), id="async-postgresql", marks=pytest.mark.night),
+        pytest.param((blocking_client, "http"), id="async-http"),
+    ]
+)
+def client(request, database):
+    """`AsyncClient` calls a `Client`, so two combinations cover both clients and both transports."""
+    connect, transport = request.param
+    with connect_arguments(transport, database) as arguments, connect(**arguments) as client:
         yield client
 
 

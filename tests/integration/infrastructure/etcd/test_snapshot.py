@@ -49,6 +49,7 @@ def write(table: EtcdLeases, grant: Grant, dsn: str) -> None:
         table.guard(connection, grant)
 
 
+@pytest.mark.night
 def test_fencing_tokens_stay_unique_when_revisions_repeat(
     etcd: EtcdCluster, connect: Connect, snapshot: Path, module_database: str
 ) -> None:
@@ -67,6 +68,7 @@ def test_fencing_tokens_stay_unique_when_revisions_repeat(
         write(first, former, module_database)
 
 
+@pytest.mark.night
 def test_processes_keep_newer_settings_after_a_snapshot_restore(
     etcd: EtcdCluster, snapshot: Path, runtime: Runtime
 ) -> None:

@@ -66,9 +66,9 @@ STALLED_RESPONSES = {
 CALL_MODE = ["thread"]
 
 
-@pytest.fixture(autouse=True, params=["thread", "greenlet"])
+@pytest.fixture(autouse=True, params=[pytest.param("thread", marks=pytest.mark.night), "greenlet"])
 def call_mode(request: pytest.FixtureRequest) -> None:
-    """Run every test in both modes that workers use for calls."""
+    """Run every test in both modes that workers use for calls. The other tests of the adapters use threads."""
     CALL_MODE[0] = request.param
 
 
