@@ -38,12 +38,18 @@ def covered_by_disputes(payment: Payment, currency: str) -> Counter[int]:
     return covered(payment, currency) - covered(replace(payment, disputes={}), currency)
 
 
+def failed_payouts(payment: Payment, currency: str) -> Counter[int]:
+    """Return the part of `failed_again` that belongs to shares that staff have not settled."""
+    payouts = [_payout(payment, refund) for refund in payment.failed_external_refunds().values()]
+    return _match(payment, currency, payouts, FAILED)
+
+
 def failed_again(payment: Payment, currency: str) -> Counter[int]:
     """Return what staff tried to pay of each failed refund with a refund at the provider, which failed too."""
-    total = _failed_payouts(payment, currency)
+    total = failed_payouts(payment, currency)
     for number, refund in payment.refunds.items():
         for before, after in refund.settlements:  # the difference belongs to the share that staff settled
-            total[number] += _failed_payouts(before, currency)[number] - _failed_payouts(after, currency)[number]
+            total[number] += failed_payouts(before, currency)[number] - failed_payouts(after, currency)[number]
     return total
 
 
@@ -65,11 +71,6 @@ def uncovered_by_appeals(payment: Payment, currency: str) -> Counter[int]:
 def _at_settlement(payment: Payment) -> dict[int, Payment]:
     """Return the payment's state after the latest settlement of each refund."""
     return {number: refund.settlements[-1].after for number, refund in payment.refunds.items() if refund.settlements}
-
-
-def _failed_payouts(payment: Payment, currency: str) -> Counter[int]:
-    payouts = [_payout(payment, refund) for refund in payment.failed_external_refunds().values()]
-    return _match(payment, currency, payouts, FAILED)
 
 
 def _payout(payment: Payment, refund: ExternalRefund) -> _Payout:

@@ -83,7 +83,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         """
         disputed = {dispute.payment for dispute in payment.disputes.values() if dispute.lost}
         unused = {payment.prepayment_id, *payment.external_captures}
-        sources = list(reversed(_refundable_by_capture(payment, self.amount.currency).items()))
+        sources = list(reversed(refundable_by_capture(payment, self.amount.currency).items()))
         if self.excess:
             sources.sort(key=lambda source: source[0] not in unused)
         return sorted(sources, key=lambda source: payment.receipts[source[0]].authorization in disputed)
@@ -235,16 +235,16 @@ def refund_key(parcel: str, share: Share) -> str:
 
 def most_refundable(payment: Payment, currency: str) -> int:
     """Return the minor units that the provider can still refund. The order's balance may allow less."""
-    return max(0, sum(_refundable_by_capture(payment, currency).values()) - payment.taken_back(currency))
+    return max(0, sum(refundable_by_capture(payment, currency).values()) - payment.taken_back(currency))
 
 
-def _refundable_by_capture(payment: Payment, currency: str) -> dict[str, int]:
-    """Return what each capture can still refund.
+def refundable_by_capture(payment: Payment, currency: str) -> dict[str, int]:
+    """Return what each capture can still refund. An empty `currency` selects the captures in all currencies.
 
     A refund that belongs only to an authorization uses up a prepayment's remainder first, then its own capture if that
     is known, and then the other captures in order.
     """
-    sources = [capture for capture, money in payment.refund_sources().items() if money.currency == currency]
+    sources = [capture for capture, money in payment.refund_sources().items() if currency in {"", money.currency}]
     refundable = {capture: max(0, payment.refundable(capture)) for capture in sources}
     to_deduct = _refunded_by_authorization(payment, currency)
     # Each entry is a capture and the most to deduct from it in that step.

@@ -6,6 +6,7 @@ authorization, from which the parcels are then captured without a gateway call. 
 0. This module only records facts: `process/payments/balance.py` calculates what they mean for the order.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal, NamedTuple, assert_never
@@ -118,6 +119,11 @@ class Refund(Struct, frozen=True, kw_only=True):
     excess: int | None = None
     may_repeat: int = 0
     settlements: tuple[ShareSettlement, ...] = ()
+
+    # Only released programs read these: what payouts in its place had paid, or failed to pay, when staff settled it.
+    paid_externally: int = 0
+    failed_externally: int = 0
+    paid_by_disputes: int = 0  # part of `paid_externally`
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -404,6 +410,29 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return whether there is a usable authorization to capture from."""
         return self.remainder() > 0 and not self.void_failed and not self.lapsed
 
+    # Released programs call these methods. Their rules are in modules that import this one.
+
+    def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
+        """Return `failed_refunds.covered` or, with `failed`, `failed_refunds.failed_payouts`."""
+        from orderwright.domain.payment.failed_refunds import covered, failed_payouts
+
+        return failed_payouts(self, currency) if failed else covered(self, currency)
+
+    def replaced_by_disputes(self, currency: str) -> Counter[int]:
+        from orderwright.domain.payment.failed_refunds import covered_by_disputes
+
+        return covered_by_disputes(self, currency)
+
+    def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
+        from orderwright.domain.payment.refund import refundable_by_capture
+
+        return refundable_by_capture(self, currency)
+
+    def most_refundable(self, currency: str = "") -> int:
+        from orderwright.domain.payment.refund import most_refundable
+
+        return most_refundable(self, currency)
+
 
 def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
     """Return the state after applying `event`. The cases are tried in order, so those of a usual order come first."""
@@ -664,8 +693,17 @@ def _apply_refund_settled(payment: Payment, event: events.RefundSettled) -> Paym
     settled = _with_share(payment, number, event.fulfillment_id, state=event.how)
     if event.how == "withdrawn":
         return settled
+    currency = event.amount.currency
+    failed_before = payment.replaced_refunds(currency, failed=True)[number]
+    failed_after = settled.replaced_refunds(currency, failed=True)[number]
     refund = settled.refunds[number]
-    refund = replace(refund, settlements=(*refund.settlements, ShareSettlement(payment, settled)))
+    refund = replace(
+        refund,
+        settlements=(*refund.settlements, ShareSettlement(payment, settled)),
+        paid_externally=settled.replaced_refunds(currency)[number],
+        failed_externally=refund.failed_externally + failed_before - failed_after,
+        paid_by_disputes=settled.replaced_by_disputes(currency)[number],
+    )
     return replace(settled, refunds={**settled.refunds, number: refund})
 
 

@@ -62,6 +62,7 @@ class Process(Struct, frozen=True, kw_only=True):
     discarded: frozenset[LocalJobKey] = frozenset()  # those of `failed` that an operator has discarded
     messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)  # the latest free text from each job's service
     emails: tuple[process_events.StepSucceeded, ...] = ()  # the result of each email, whether it was sent or not
+    rejected_emails: tuple[str, ...] = ()  # their error codes, which only released programs read
     resends: tuple[process_events.EmailResendRequested, ...] = ()
     dismissed: frozenset[str] = frozenset()  # the keys of dismissed needs-attention items
     shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
@@ -73,11 +74,6 @@ class Process(Struct, frozen=True, kw_only=True):
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
-
-    @property
-    def rejected_emails(self) -> tuple[str, ...]:
-        """The error codes of the rejected emails. Released programs read it."""
-        return tuple(filter(None, (email.email_rejection() for email in self.emails)))
 
     def original_email(self, ordinal: int) -> int:
         """Return the ordinal that selects the content of a `notify` job. It differs if the job resends an email."""
@@ -285,6 +281,8 @@ def _evolve_step(process: Process, event: process_events.StepEvent) -> Process:
     key = (event.step, event.part, event.ordinal)
     match event:
         case process_events.StepSucceeded():
+            if code := event.email_rejection():
+                process = replace(process, rejected_emails=(*process.rejected_emails, code))
             if event.step is Step.NOTIFY:
                 process = replace(process, emails=(*process.emails, event))
             return replace(process, done=process.done | {key})

@@ -5,10 +5,12 @@ A surface maps the name of each interface to a list of strings:
 - If the name ends in `()`, the list holds the parameters that a caller passes, written as in a Python signature: `/` and
   `*` separate the kinds, `name=` has a default, and `--key|-k` has two spellings.
 - Any other list holds members, such as fields, choices or columns, and their order does not matter.
+- A class also has a member `field:name` for each name in a field's type, so that a union may only grow.
 
 `record_surface.py` runs this file as a script in the release's source tree, so it must not import from `tests`.
 """
 
+import dis
 import inspect
 import json
 import re
@@ -56,11 +58,6 @@ Surface = dict[str, list[str]]
 Entries = Iterator[tuple[str, list[str]]]
 
 ROOT = Path(cli.__file__).parents[2]
-MODULES = (
-    *("", ".commands", ".events", ".imports", ".models", ".outbox", ".testing"),
-    *(".domain.errors", ".domain.outside", ".domain.personal", ".domain.shipping", ".domain.values"),
-)
-"""The documented modules. `tests/system/installed` checks that the names of other released modules can still be imported."""
 INTERNAL_METHODS = {"from_runtime"}  # takes an internal type
 PROTOCOL_METHODS = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__len__", "__call__")
 
@@ -127,7 +124,7 @@ def _python() -> Entries:
     yield "python fixtures", [name for name in vars(fixtures) if name.startswith("orderwright_")]
     [names_file] = ROOT.glob("tests/**/public_names.txt")  # its folder differs between releases
     listed = names_file.read_text(encoding="utf-8")
-    for module in (import_module(f"orderwright{suffix}") for suffix in MODULES):
+    for module in map(import_module, sorted(set(re.findall(r"(?m)^orderwright[\w.]*", listed)))):
         lines = re.findall(rf"(?m)^{re.escape(module.__name__)}: (.+)", listed)
         names = sorted({*getattr(module, "__all__", ()), *" ".join(lines).split()} - {"__main__"})
         yield f"python {module.__name__}", names
@@ -146,19 +143,37 @@ def _object(name: str, value: Any) -> Entries:
 
 def _class(name: str, cls: type) -> Entries:
     own = [base for base in cls.__mro__ if base.__module__.startswith("orderwright")]
-    attributes = {key for base in own for key in (*vars(base), *inspect.get_annotations(base))}
+    fields = {key: hint for base in reversed(own) for key, hint in inspect.get_annotations(base).items()}
+    attributes = {*fields, *(key for base in own for key in (*vars(base), *_assigned_attributes(base)))}
     members = sorted(key for key in attributes - INTERNAL_METHODS if key[0] != "_" or key in PROTOCOL_METHODS)
     if issubclass(cls, Command | Event):
         members = []  # the constructor lists their fields, and only Orderwright uses their other members
     methods = [key for key in members if inspect.isroutine(getattr(cls, key, None))]
     bases = [f"except {base.__name__}" for base in cls.__mro__[1:-3]] if issubclass(cls, Exception) else []
-    if members or bases:
-        yield name, [*members, *bases]
+    types = [] if issubclass(cls, dict) else list(_field_types(fields))  # only type checkers read a `TypedDict`
+    if members or types or bases:
+        yield name, [*members, *types, *bases]
     if is_dataclass(cls) or issubclass(cls, msgspec.Struct) or inspect.isfunction(cls.__init__):
         yield f"{name}()", _signature(cls)
     for method in methods:
         if method not in PROTOCOL_METHODS:
             yield f"{name}.{method}()", _signature(getattr(cls, method))
+
+
+def _assigned_attributes(cls: type) -> list[str]:
+    """Return the attributes that the class's own `__init__` sets."""
+    constructor = vars(cls).get("__init__")
+    if not inspect.isfunction(constructor):
+        return []
+    return [item.argval for item in dis.get_instructions(constructor) if item.opname == "STORE_ATTR"]
+
+
+def _field_types(fields: dict[str, Any]) -> Iterator[str]:
+    for field, hint in fields.items():
+        text = str(inspect.formatannotation(hint))
+        if not field.startswith("_") and "ClassVar" not in text:
+            names = {name.rpartition(".")[2] for name in re.findall(r"\w[\w.]*", text)}
+            yield from (f"{field}:{name}" for name in sorted(names - {"Union", "Optional", "NoneType", "None"}))
 
 
 def _signature(function: Any) -> list[str]:

@@ -2,9 +2,11 @@
 
 import json
 
+import msgspec
 import pytest
 
 from orderwright import AsyncClient, Client  # noqa: F401 - AsyncClient must be derived before a test changes Client
+from orderwright.domain import payment, process
 from tests.system.upgrade.record_surface import RECORD
 from tests.system.upgrade.surface import describe, incompatibilities
 
@@ -15,9 +17,18 @@ def test_the_product_offers_the_released_surface():
     assert incompatibilities(RELEASED, describe()) == []
 
 
-def test_a_changed_method_of_the_product_is_reported(monkeypatch):
+def test_a_changed_method_field_or_type_of_the_product_is_reported(monkeypatch):
     monkeypatch.setattr(Client, "submit", lambda _self, *, tenant: tenant)
-    assert "python orderwright.Client.submit(): tenant is new and required" in incompatibilities(RELEASED, describe())
+    monkeypatch.delattr(payment.Payment, "most_refundable")
+    monkeypatch.setattr(
+        process, "Policy", msgspec.defstruct("Policy", [("return_window", int)], module=process.__name__)
+    )
+    assert set(incompatibilities(RELEASED, describe())) >= {
+        "python orderwright.Client.submit(): tenant is new and required",
+        "python orderwright.domain.payment.Payment: most_refundable was removed",
+        "python orderwright.domain.process.Policy: pick_within was removed",
+        "python orderwright.domain.process.Policy: return_window:timedelta was removed",
+    }
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import pytest
 from orderwright.domain.outside import PaymentState, RefundState
 from orderwright.domain.payment import DECIDER, events, failed_refunds
 from orderwright.domain.payment.provider_comparison import differences
-from orderwright.domain.payment.state import Dispute, ExternalRefund, Payment, Receipt, Refund, Share
+from orderwright.domain.payment.state import Dispute, ExternalRefund, Payment, Receipt, Refund, Share, evolve
 from tests.kit.orders import LATER, NOON, eur
 
 AUTHORIZED = (
@@ -75,7 +75,7 @@ def test_an_external_refund_replaces_refused_refunds_only_up_to_its_own_amount()
         refunds={1: refund_of(300, "refused"), 2: refund_of(300, "refused")},
         external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(400), unsent=(1, 2))},
     )
-    assert failed_refunds.covered(payment, "EUR") == {1: 300, 2: 100}
+    assert failed_refunds.covered(payment, "EUR") == payment.replaced_refunds("EUR") == {1: 300, 2: 100}
 
 
 def test_a_lost_dispute_pays_only_the_part_of_a_refused_refund_that_no_external_refund_paid():
@@ -84,7 +84,26 @@ def test_a_lost_dispute_pays_only_the_part_of_a_refused_refund_that_no_external_
         external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(100), unsent=(1,))},
         disputes={"dp_1": Dispute(amount=eur(900), lost=True, unsettled=frozenset({(1, "o1+1")}))},
     )
-    assert failed_refunds.covered_by_disputes(payment, "EUR") == {1: 200}
+    assert failed_refunds.covered_by_disputes(payment, "EUR") == payment.replaced_by_disputes("EUR") == {1: 200}
+
+    settled = events.RefundSettled(
+        number=1, fulfillment_id="o1+1", amount=eur(300), how="elsewhere", by="ada", note="", at=NOON
+    )
+    refund = evolve(payment, settled).refunds[1]
+    assert (refund.paid_externally, refund.paid_by_disputes, refund.failed_externally) == (300, 200, 0)
+
+
+@pytest.mark.parametrize(("currency", "by_capture"), [("", {"o1+1": 600}), ("EUR", {"o1+1": 600}), ("USD", {})])
+def test_the_refundable_amount_excludes_own_and_external_refunds(currency, by_capture):
+    payment = Payment(
+        accepted={"pi_1": 0},
+        captured={"o1+1": eur(1000)},
+        receipts={"o1+1": Receipt(capture="ch_1", authorization="pi_1")},
+        refunds={1: refund_of(300, "refunded")},
+        external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(100))},
+    )
+    assert payment.refundable_by_capture(currency) == by_capture
+    assert payment.most_refundable(currency) == sum(by_capture.values())
 
 
 def test_nothing_can_be_collected_only_after_a_lapsed_authorization_is_released():
