@@ -2,7 +2,7 @@
 
 import sys
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -189,7 +189,17 @@ def _show(cli: Cli, entries: Iterable["Entry"], prefix: str) -> int:
         counts[entry.action] += 1
         return entry._asdict()
 
-    cli.rows(map(count, entries), ["action", "subject", "detail"], empty="nothing has changed")
+    cli.rows(map(count, _without_repetitions(entries)), ["action", "subject", "detail"], empty="nothing has changed")
     if counts:
         cli.echo(prefix + ", ".join(f"{counts[action]} {text}" for action, text in _TOTALS.items() if counts[action]))
     return FAILED if counts["problem"] else 0
+
+
+def _without_repetitions(entries: Iterable["Entry"]) -> Iterator["Entry"]:
+    """Yield each state of an order once, although a pass can read the order again. Keep every entry about a change."""
+    seen = set["Entry"]()
+    for entry in entries:
+        if entry not in seen:
+            yield entry
+        if entry.action in {"older", "skip", "problem"}:
+            seen.add(entry)
