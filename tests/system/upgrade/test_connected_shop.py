@@ -11,7 +11,9 @@ from tests.kit.docs.page import Page
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
-from tests.system.upgrade.releases import RELEASE_0_3_0, RELEASE_0_4_0, checkout_release
+from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
+
+pytestmark = pytest.mark.night
 
 GUIDE = Page("docs/operations/upgrade.md")
 METHOD = "Collect from our workshop"
@@ -52,7 +54,6 @@ def test_the_check_lists_a_method_to_map_and_a_count_covers_earlier_counter_sale
         assert '"pick-up"' in run(new, f"orders show {order} --json").out
 
 
-@pytest.mark.night
 def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, simulator, tmp_path):
     with closing(FakeWooCommerce(live=True)) as shop:
         shop.add_product("CUP", stock=10)
@@ -91,39 +92,3 @@ def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, sim
         run(new, "shops sync main")
         items = run(new, f"orders show {orders['amount']} --json").json()["attention"]
         assert "money_owed" not in {item["kind"] for item in items}  # the earlier refund has repaid the unit
-
-
-@pytest.mark.night
-def test_an_edit_that_0_4_0_refused_is_applied_and_an_older_order_that_it_listed_still_waits(
-    empty_database, simulator, tmp_path
-):
-    with closing(FakeWooCommerce(live=True)) as shop:
-        for sku in ("SHIRT-M", "SHIRT-L"):
-            shop.add_variant(sku, stock=10)
-        environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings()})}
-        environment["ORDERWRIGHT_GATEWAY_URL"] = simulator.url
-        old = checkout_release(RELEASE_0_4_0, tmp_path / "old", environment)
-        older, resized = shop.checkout({"SHIRT-M": 1}, paid=False), shop.checkout({"SHIRT-M": 1})
-        shop.orders[int(older)]["date_created_gmt"] = "2026-01-05T10:00:00"
-        shop.apply_coupon(resized, 10)
-        run(old, "migrate up")
-        run(old, f"shops sync main --since {datetime.now(UTC) - timedelta(days=1):%F}")
-        shop.change_variant(resized, "SHIRT-M", "SHIRT-L")
-        run(old, "shops sync main")
-        shop.apply_coupon(resized, 10)
-        shop.pay(older)
-        assert old.call("shops", "sync", "main").code == 1
-
-        def items(program):
-            return [item["item"] for item in run(program, f"orders show {resized} --json").json()["attention"]]
-
-        assert items(old) == ["conflict-1", "conflict-2"]
-        new = Program(tmp_path, environment)
-        run(new, "migrate up")
-        report = run(new, "shops sync main").out
-        assert "1 x SHIRT-L added" in report
-        assert f"shops import main {older}" in report
-        with new.running("worker"):
-            await_that(lambda: "OrderEdited" in run(new, f"orders show {resized} --json").out, within_s=60)
-        run(new, "shops sync main")
-        assert items(new) == []

@@ -83,7 +83,7 @@ CASES = {
 }
 
 
-@pytest.fixture(params=[RELEASE_0_3_0, RELEASE_0_4_0])
+@pytest.fixture(params=[pytest.param(RELEASE_0_3_0, marks=pytest.mark.night), RELEASE_0_4_0])
 def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
     return checkout_release(request.param, tmp_path / "release", {})
 

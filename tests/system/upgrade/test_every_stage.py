@@ -10,7 +10,7 @@ from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 
-pytestmark = pytest.mark.timeout(600)  # about 30 commands run one after another
+pytestmark = [pytest.mark.night, pytest.mark.timeout(600)]  # about 30 commands run one after another
 
 DELIVERED = ("RETURN", "REFUND", "DEAD")
 ORDERS = (*DELIVERED, "HELD", "BACKORDERED", "LABEL", "PICKING", "SHIPPED")

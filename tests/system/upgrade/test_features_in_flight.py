@@ -4,13 +4,10 @@ One unit costs 10.00 unless an edit names another price.
 """
 
 import json
-import secrets
-import shlex
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from psycopg.conninfo import make_conninfo
 
 from tests.kit.checker.api import check_invariants, collect_evidence
 from tests.kit.checker.expect import Expect
@@ -18,14 +15,12 @@ from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
+from tests.system.upgrade.installation import Installation
 from tests.system.upgrade.json_output import differences, key_paths
 from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.night, pytest.mark.timeout(600)]
 
-LOGIN = f"ow_{secrets.token_hex(4)}"
-ROLES = (f"{LOGIN}_writer", f"{LOGIN}_projector", f"{LOGIN}_broker")
-OWNER_COMMANDS = ("migrate up", "migrate grants", "replay", "recover")
 STEPS = """
 from orderwright import CustomStep, StepResult
 
@@ -85,48 +80,6 @@ SAME_KEYS = (
     *("recover --dry-run", "replay --dry-run"),
 )
 """The commands whose JSON output has sentences, times or lists that the upgrade may change."""
-
-
-class Installation:
-    """The CLI of one release, on the shared database. As in the manual, its processes do not own the schema."""
-
-    def __init__(self, program, owner_dsn):
-        self.program = program
-        self.dsn = owner_dsn
-
-    def run(self, command):
-        result = self._call(command)
-        assert result.code == 0, (command, result)
-        return result
-
-    def migrate(self):
-        self.run("migrate up")
-        self.run("migrate grants --writer {} --projector {} --broker {}".format(*ROLES))
-
-    def _call(self, command):
-        as_owner = {"DATABASE_URL": self.dsn} if command.startswith(OWNER_COMMANDS) else {}
-        return self.program.call(*shlex.split(command), **as_owner)
-
-    def query(self, command):
-        """Return a command's JSON output. A command that finds a problem also prints it."""
-        result = self._call(f"{command} --json")
-        assert result.out, (command, result)
-        return result.json()
-
-    def orders_with(self, event):
-        streams = execute(self.dsn, f"SELECT stream FROM events WHERE type = '{event}'")
-        return {stream.partition("-")[2].partition("+")[0] for (stream,) in streams}
-
-    def await_event(self, event, *order_ids):
-        await_that(lambda: self.orders_with(event) >= set(order_ids), self.history, within_s=90)
-
-    def await_workers(self):
-        """Wait until no job runs or is due, apart from the polls of the carrier."""
-        due = "SELECT 1 FROM step_runs WHERE step != 'deliver' AND (state = 'running' OR due_at <= now())"
-        await_that(lambda: not execute(self.dsn, due), self.history, within_s=90)
-
-    def history(self):
-        return execute(self.dsn, "SELECT stream, string_agg(type, ' ' ORDER BY position) FROM events GROUP BY stream")
 
 
 def order_file():
@@ -232,17 +185,6 @@ def finish_the_work(new, shop, sales):
         new.run("projections wait --timeout 60")
         failures = {finding["check"] for finding in new.query("doctor") if finding["state"] == "fail"}
         assert failures <= {"fsync", "synchronous_commit", "full_page_writes"}  # the test server turns these off
-
-
-@pytest.fixture
-def login(empty_database):
-    """The DSN of a login that has only the privileges that `migrate grants` gives."""
-    for role in ROLES:
-        execute(empty_database, f"CREATE ROLE {role}")
-    execute(empty_database, f"CREATE ROLE {LOGIN} LOGIN PASSWORD '{LOGIN}' IN ROLE {', '.join(ROLES)}")
-    yield make_conninfo(empty_database, user=LOGIN, password=LOGIN)
-    for role in (LOGIN, *ROLES):
-        execute(empty_database, f"DROP OWNED BY {role} CASCADE; DROP ROLE {role}")
 
 
 def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, tmp_path):

@@ -1,108 +1,319 @@
-"""Migrate while the first release is running: its workers exit, and no work is lost or duplicated."""
+"""Follow the upgrade guide for a running release 0.4.0. No money moves that is not owed, and all that is owed moves.
 
-import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
-
-import psycopg
-import pytest
-
-from tests.kit.checker.api import check_invariants, collect_evidence
-from tests.kit.checker.expect import Expect
-from tests.kit.program import Program, order_file, order_line
-from tests.kit.servers.simulator import Simulator, await_that
-from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
-
-ORDERS = 400
-EXITING_ROLES = ("worker", "worker", "relay", "projector")  # roles that hold leases or claim runs
-SURVIVING_ROLES = ("intake", "keeper")
-PRODUCER = """
-import sys
-from workers.producer import OrderProducer
-with OrderProducer.connect() as producer:
-    for line in sys.stdin:
-        print(producer.submit(line), flush=True)
+In flight are prepaid orders, printed parcels, a connected shop, customized emails and a custom adapter's pending calls.
 """
 
+import json
+import re
+from collections import Counter
+from contextlib import ExitStack, closing
+from datetime import UTC, datetime, timedelta
 
-@contextmanager
-def running_producer(old: Program) -> Iterator["subprocess.Popen[str]"]:
-    """Run a client process that submits each line of its stdin through the old release."""
-    with subprocess.Popen(
-        [sys.executable, "-c", PRODUCER],
-        cwd=old.folder,
-        env=old.environment,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    ) as process:
-        yield process
+import pytest
+
+from tests.kit.docs.page import Page
+from tests.kit.orders import BERLIN
+from tests.kit.postgres.backups import execute
+from tests.kit.program import Program, order_line
+from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.woocommerce import FakeWooCommerce
+from tests.kit.waiting import await_that
+from tests.system.upgrade.installation import Installation
+from tests.system.upgrade.payment_providers import CustomProvider, Stripe
+from tests.system.upgrade.releases import RELEASE_0_4_0, checkout_release
+
+pytestmark = pytest.mark.timeout(600)
+
+GUIDE = Page("docs/operations/upgrade.md")
+PRICES = {"CUP": 6000, "POT": 3000, "LID": 2000}
+"""Only cups are in stock before the upgrade."""
+PRINTED = ("UNTOUCHED", "MOVED", "DROPPED")
+PARTLY_SHIPPED = ("DEFERRED", "BY-AMOUNT", "GOODWILL", "AT-PROVIDER", "UNREPORTED", "BY-TRANSFER")
+"""The cup has shipped, the pot is cancelled, and the lid is backordered. The name says how staff have repaid money."""
+PREPAID = {
+    **dict.fromkeys((*PRINTED, "EARLY"), ("CUP",)),
+    **dict.fromkeys(PARTLY_SHIPPED, ("CUP", "POT", "LID")),
+    "UNSHIPPED": ("POT", "LID"),
+}
+DELAYED_CALLS = {
+    "AUTHORIZING": ("authorize", "pending"),
+    "CAPTURING": ("capture", "pending"),
+    "NO-REPLY": ("capture", "reply"),
+    "REFUNDING": ("refund", "pending"),
+}
+"""The orders for a cup whose call to the custom adapter is open during the upgrade."""
+SHOP_STOCK = {"TEA": 20, "SHIRT-M": 10, "SHIRT-L": 10, "TIN": 10}
+TEMPLATES = {
+    "refunded.txt": "Subject: {{ amount }} back for {{ order }}\n\nYour tea shop",
+    "parcel_shipped.txt": "Subject: Off it goes: {{ order }}\n\n{{ tracking }}",
+}
+
+REFUNDED = {
+    "DROPPED": [6000],
+    "EARLY": [6000],
+    "UNSHIPPED": [3000],
+    "DEFERRED": [3000],
+    "BY-AMOUNT": [3000],
+    "GOODWILL": [500, 3000],
+}
+"""The refunds that Orderwright must pay under either release. With the custom adapter, REFUNDING gets 5.00 too."""
+REFUNDED_BY_STAFF = {"AT-PROVIDER": 3000, "UNREPORTED": 3000}
+REFUNDED_IN_SHOP = {"refunded": [1000], "returned": [1000], "reduced": [1000], "cancelled later": [2490]}
+SHIPPED_FROM_SHOP = {
+    "refunded": [{"TEA": 1}],
+    "returned": [{"TEA": 2}],
+    "reduced": [{"TEA": 1}],
+    "cancelled later": [],
+    "resized": [{"SHIRT-L": 1}],
+    "older": [{"TEA": 1}],
+}
+SHOP_STOCK_LEFT = {"TEA": 20 - 5 + 1, "SHIRT-M": 10, "SHIRT-L": 10 - 1, "TIN": 15}  # one tea comes back
+
+RUN = ("run", "--port=0")
+YESTERDAY = f"{datetime.now(UTC) - timedelta(days=1):%F}"
 
 
-def submit(producer: "subprocess.Popen[str]", number: int) -> str:
-    assert producer.stdin is not None
-    assert producer.stdout is not None
-    producer.stdin.write(order_line(number).decode() + "\n")
-    producer.stdin.flush()
-    return producer.stdout.readline().strip()
+def document(order, skus, token):
+    lines = [{"sku": sku, "quantity": 1, "amount": PRICES[sku]} for sku in skus]
+    total = sum(PRICES[sku] for sku in skus)
+    return order_line(0, order_id=order, lines=lines, total=total, payment={"token": token}, email="ada@example.com")
 
 
-def count(dsn: str, query: str) -> int:
-    with psycopg.connect(dsn) as connection:
-        row = connection.execute(query.encode()).fetchone()
-    return int(row[0]) if row else 0
+def submit_orders(old, provider):
+    """Return the IDs of the orders that use a saved card."""
+    documents = [
+        document(order, skus, provider.pay(order, sum(map(PRICES.get, skus)))) for order, skus in PREPAID.items()
+    ]
+    delayed = DELAYED_CALLS if isinstance(provider, CustomProvider) else {}
+    for order, delay in delayed.items():
+        documents.append(document(order, ["CUP"], provider.save_card(order)))
+        provider.delay(order, *delay)
+    receipts = "".join(f"MAIN,{sku},{quantity}\n" for sku, quantity in (SHOP_STOCK | {"CUP": 20}).items())
+    (old.program.folder / "stock.csv").write_text(f"warehouse,sku,quantity\n{receipts}")
+    (old.program.folder / "orders.jsonl").write_bytes(b"\n".join(documents))
+    old.run("stock receive --file stock.csv --delivery D-1")
+    old.run("submit orders.jsonl")
+    old.run("orders cancel EARLY --reason customer")  # no worker has authorized it yet
+    return list(delayed)
 
 
-def count_events(dsn: str, event: str) -> int:
-    return count(dsn, f"SELECT count(*) FROM events WHERE type = '{event}'")
+def sell_in_the_shop(old, shop):
+    """Return the IDs of the shop's orders by name."""
+    for sku in ("TEA", "TIN"):
+        shop.add_product(sku, stock=SHOP_STOCK[sku])
+    for size in ("SHIRT-M", "SHIRT-L"):
+        shop.add_variant(size, stock=SHOP_STOCK[size])
+    sales = {name: shop.checkout({"TEA": 2}) for name in ("refunded", "returned", "reduced", "cancelled later")}
+    sales["resized"] = shop.checkout({"SHIRT-M": 1})
+    shop.apply_coupon(sales["resized"], 10)
+    sales["older"] = shop.checkout({"TEA": 1}, paid=False)
+    shop.orders[int(sales["older"])]["date_created_gmt"] = "2026-01-05T10:00:00"
+    old.run(f"shops sync main --since {YESTERDAY}")
+    return sales
 
 
-@pytest.fixture
-def environment(empty_database: str, simulator: Simulator) -> dict[str, str]:
-    return {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
+def leave_work_in_flight(old, provider, shop, sales, on_card):
+    to_ship = [*PARTLY_SHIPPED, *on_card[1:], sales["returned"]]
+    old.await_event("PickAccepted", *PRINTED, *to_ship, sales["refunded"], sales["reduced"], sales["resized"])
+    old.run("projections wait --timeout 60")
+    old.run("parcels labels")
+    old.run("parcels slips")
+    old.run(f"parcels shipped {' '.join(to_ship)}")
+    old.await_event("Captured", *PARTLY_SHIPPED, *on_card[3:])
+    for order in PARTLY_SHIPPED:
+        old.run(f"orders cancel {order} --line 2:1 --reason customer")
+    old.run("orders cancel UNSHIPPED --line 1:1 --reason customer")
+    old.run(f"orders cancel {sales['reduced']} --line 1:1 --reason customer")
+    old.await_event("LinesCancelled", *PARTLY_SHIPPED, "UNSHIPPED", sales["reduced"])
+
+    old.run("payments refund BY-AMOUNT --amount 30.00 --reason not_sent")
+    old.run("payments refund GOODWILL --amount 5.00")
+    if on_card:
+        old.run("payments refund REFUNDING --amount 5.00")
+    provider.refund("AT-PROVIDER", 3000)
+    old.run("payments sync AT-PROVIDER")
+    old.await_event("RefundedExternally", "AT-PROVIDER")
+    old.await_event("Refunded", "BY-AMOUNT", "GOODWILL")
+    old.await_event("RefundStarted", *on_card[3:])
+    provider.refund("UNREPORTED", 3000)  # no webhook reports it
+
+    old.await_event("ParcelReported", sales["returned"])
+    shop.refund(sales["refunded"], {"TEA": 1})
+    shop.refund(sales["returned"], {"TEA": 1})
+    shop.change_variant(sales["resized"], "SHIRT-M", "SHIRT-L")  # the new size has no discount
+    shop.pay(sales["older"])
+    old.await_event("ShopRefundRecorded", sales["refunded"], sales["returned"])
+    old.await_event("ShopConflictDetected", sales["resized"])
 
 
-@pytest.fixture
-def old(environment: dict[str, str], tmp_path: Path) -> Program:
-    """Set up the first release with its own database and unprocessed orders."""
-    old = checkout_release(FIRST_RELEASE, tmp_path / "former", environment)
-    assert old.call("migrate", "up").code == 0
-    assert old.call("stock", "receive", "MAIN", "TEA", str(ORDERS + 2), "--delivery", "D-1").code == 0
-    assert old.call("submit", order_file(tmp_path / "o.jsonl", ORDERS)).code == 0
-    return old
+def replace_the_paper(new):
+    """Print the pick list again. Support then changes one printed order and cancels another."""
+    new.run(GUIDE.span("parcels labels"))
+    new.run(GUIDE.span("parcels slips"))
+    (new.program.folder / "address.json").write_text(json.dumps(BERLIN | {"street": "New Street 2"}))
+    assert "already printed" in new.run("orders change MOVED --ship-to address.json").err
+    assert "already printed" in new.run("orders cancel DROPPED --reason customer").err
 
 
-def remaining_runs(dsn: str) -> object:
-    with psycopg.connect(dsn) as connection:
-        return connection.execute("SELECT * FROM step_runs LIMIT 5").fetchall()
+def release_the_refunds(new, provider):
+    for order in new.query(GUIDE.span("orders list --status cancelled")):
+        new.run(f"{GUIDE.span('payments sync')} {order['order_id']}")
+    new.await_event("RefundPromised", "EARLY", "DROPPED")
+    new.await_workers(paused="refund")
+    waiting = {job["order_id"] for job in new.query(GUIDE.span("jobs list")) if job["step"] == "refund"}
+    assert waiting | {"EARLY"} == {*REFUNDED, "BY-TRANSFER"}  # 0.4.0 has refunded EARLY if it was paid with Stripe
+    assert provider.ledger()["DEFERRED"] == (11_000, 0)
+
+    withdraw = GUIDE.span("payments withdraw")
+    new.run(withdraw.replace("ORDER NUMBER", "BY-TRANSFER 1"))
+    new.run("attention settle BY-TRANSFER overpayment-3000 --reason transfer")
+    new.run(GUIDE.span("settings unset paused"))
+    new.await_event("StepFailed", "BY-AMOUNT", "GOODWILL")
+    in_bulk = new.program.call("dlq", "retry", "--all-matching", "step=refund", "--reason", "outage", "--yes")
+    assert "may repeat an earlier one" in in_bulk.out + in_bulk.err
+    new.run(withdraw.replace("ORDER NUMBER", "BY-AMOUNT 2"))
+    new.run(GUIDE.span("dlq retry").replace("ORDER", "GOODWILL"))
 
 
-def test_old_workers_exit_and_new_workers_finish_their_orders(
-    old: Program, environment: dict[str, str], simulator: Simulator, tmp_path: Path
-) -> None:
-    program, dsn = Program(tmp_path, environment), environment["DATABASE_URL"]
-    simulator.behave(latency={"fixed_ms": 1500})  # keep many runs in flight during the migration
+def decide_on_the_items(new, shop, sales):
+    new.run("stock receive MAIN LID 7 --delivery D-2")
+    new.await_workers()
+    items = {(order, item) for order, item in new.attention() if not item.startswith("conflict")}
+    assert items == {
+        ("DROPPED", "check-1-printed"),
+        ("AT-PROVIDER", "hold-1"),
+        ("UNREPORTED", "hold-1"),
+        (sales["returned"], "return-1-restocked"),
+        (sales["reduced"], "outside-1000"),  # `send_refunds` does not pay what was owed before
+        (None, f"shop-main-{sales['older']}"),
+    }
+    new.run("parcels unpack DROPPED --parcel 1")
+    for order in REFUNDED_BY_STAFF:
+        new.run(f"orders release {order} --reason PAYMENT_REVIEW")
+    new.run(f"returns receive {sales['returned']} 1 --restock")
+    new.run(f"attention dismiss {sales['returned']} conflict-1 --reason noted")  # 0.4.0 did not find its own note
+    new.run(f"shops import main {sales['older']}")
+    shop.refund(sales["reduced"], {"TEA": 1})
+    shop.apply_coupon(sales["resized"], 10)  # the payment now covers the edit that 0.4.0 refused
+    shop.type_stock("TIN", 15)
+    new.run(f"orders cancel {sales['cancelled later']} --reason customer")
+    new.await_event("OrderClosed", sales["cancelled later"])
+    new.run(f"parcels unpack {sales['cancelled later']} --parcel 1")
+
+
+def ship_everything(new, sales):
+    resized = f"SELECT 1 FROM events WHERE stream = 'fulfillment-{sales['resized']}+2' AND type = 'PickAccepted'"
+    await_that(lambda: execute(new.dsn, resized), new.history, within_s=90)
+    new.await_event("PickAccepted", sales["older"])
+    new.await_workers()
+    for name in ("refunded", "reduced", "resized"):  # their boxes were packed before the contents changed
+        new.run(f"parcels unpack {sales[name]} --parcel 1")
+    new.run("projections wait --timeout 60")
+    parcels = [row for row in new.query("parcels list") if row["order_id"] not in PRINTED]
+    rows = "".join(f"{row['order_id']},{row['parcel']},{row['tracking']}\n" for row in parcels)
+    (new.program.folder / "shipped.csv").write_text(f"order_id,parcel,tracking\n{rows}")
+    new.run("parcels shipped --file shipped.csv")
+    skipped = new.run("parcels shipped UNTOUCHED MOVED", code=4)  # the packer must confirm that MOVED has its new label
+    new.run(re.search(r"parcels shipped MOVED .*", skipped.out + skipped.err)[0])
+
+
+def check_money_and_emails(new, provider, mail, on_card):
+    refunds = REFUNDED | ({"REFUNDING": [500]} if on_card else {})
+    goods = PREPAID | dict.fromkeys(on_card, ("CUP",))
+    assert provider.ledger() == {
+        order: (sum(map(PRICES.get, skus)), sum(refunds.get(order, ())) + REFUNDED_BY_STAFF.get(order, 0))
+        for order, skus in goods.items()
+    }
+    assert new.query(f"reconcile {provider.reconcile_options()}") == []
+
+    parcels = Counter([*goods, *PARTLY_SHIPPED]) - Counter(["EARLY", "DROPPED"])
+    expected = [f"Off it goes: {order}" for order in parcels.elements()]
+    expected += [f"€{cents / 100:.2f} back for {order}" for order, amounts in refunds.items() for cents in amounts]
+    expected += [f"Part of your order {order} has been cancelled" for order in (*PARTLY_SHIPPED, "UNSHIPPED")]
+    expected += [f"Your order {order} has been cancelled" for order in ("EARLY", "DROPPED")]
+    assert Counter(str(message["Subject"]) for message in mail.messages) == Counter(expected)
+
+
+def check_shop_and_stock(new, shop, sales, on_card):
+    def figures():
+        return {sku: shop.available(sku) for sku in SHOP_STOCK}
+
+    def reports():
+        return {name: [units for _, units in shop.reports(sale)] for name, sale in sales.items()}
+
+    await_that(
+        lambda: (figures(), reports()) == (SHOP_STOCK_LEFT, SHIPPED_FROM_SHOP),
+        lambda: (figures(), reports()),
+        within_s=60,
+    )
+    assert {name: shop.ledger[int(sale)] for name, sale in sales.items() if shop.ledger[int(sale)]} == REFUNDED_IN_SHOP
+    assert new.attention() == set()
+    cups = 20 - len(("UNTOUCHED", "MOVED", *PARTLY_SHIPPED, *on_card))
+    levels = new.query("stock show")
+    assert {row["sku"]: row["on_hand"] for row in levels if row["on_hand"]} == SHOP_STOCK_LEFT | {"CUP": cups}
+    assert [row for row in levels if row["allocated"] or row["backordered"]] == []
+
+
+@pytest.mark.parametrize("gateway", ["custom", pytest.param("stripe", marks=pytest.mark.night)])
+def test_only_the_money_that_is_owed_moves(gateway, empty_database, login, simulator, stripe_account, tmp_path):
     with ExitStack() as stack:
-        producer = stack.enter_context(running_producer(old))
-        exiting = [stack.enter_context(old.running(role)) for role in EXITING_ROLES]
-        surviving = [stack.enter_context(old.running(role)) for role in SURVIVING_ROLES]
-        assert submit(producer, ORDERS) == f"A-{ORDERS}"
-        await_that(lambda: count_events(dsn, "Authorized") > ORDERS // 20, within_s=60)
-        assert count(dsn, "SELECT count(*) FROM step_runs WHERE state = 'running'") > 0
+        shop = stack.enter_context(closing(FakeWooCommerce(live=True)))
+        mail = stack.enter_context(smtp_server())
+        custom = CustomProvider(tmp_path, tmp_path / "old", tmp_path / "new")
+        provider = custom if gateway == "custom" else Stripe(stripe_account)
+        simulator.behave(drop_offs=True, sample_labels=True)
+        (tmp_path / "templates/en").mkdir(parents=True)
+        for name, text in TEMPLATES.items():
+            (tmp_path / "templates/en" / name).write_text(text)
+        connection = shop.settings() | {"publish_stock": True, "poll_s": 1, "stock_interval_s": 2}
+        environment = provider.settings | {
+            "DATABASE_URL": login,
+            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+            "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
+            "ORDERWRIGHT_SHOPS": json.dumps({"main": connection}),
+            "ORDERWRIGHT_MAIL_SERVICE": f"smtp+insecure://127.0.0.1:{mail.port}",
+            "ORDERWRIGHT_MAIL_FROM": "Tea Shop <orders@shop.example>",
+            "ORDERWRIGHT_MAIL_TEMPLATES": str(tmp_path / "templates"),
+        }
+        old = Installation(checkout_release(RELEASE_0_4_0, tmp_path / "old", environment), empty_database)
+        new = Installation(Program(tmp_path / "new", environment), empty_database)
 
-        assert program.call("migrate", "up").code == 0
-        assert count_events(dsn, "OrderClosed") < ORDERS  # otherwise the test proves nothing
-        simulator.reset()
-        new_roles = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector")]
-        assert submit(producer, ORDERS + 1) == f"A-{ORDERS + 1}"
-        assert [role.process.wait(30) for role in exiting] == [1] * len(EXITING_ROLES)
-        await_that(lambda: count_events(dsn, "OrderClosed") == ORDERS + 2, within_s=120)
-        await_that(lambda: count(dsn, "SELECT count(*) FROM step_runs") == 0, lambda: remaining_runs(dsn))
-        assert program.call("projections", "wait", "--timeout", "60").code == 0
-        assert [role.stop().code for role in (*surviving, *new_roles)] == [0] * 5
-    assert [old.call(*arguments).code for arguments in (["worker"], ["submit", tmp_path / "o.jsonl"])] == [3, 3]
-    verdict = check_invariants(collect_evidence(dsn, ledger=simulator.ledger), expect=Expect(all_closed=True))
-    assert verdict.valid is not False, verdict.as_text()  # no client history was recorded; counted above instead
-    assert verdict.counts["closed"] == ORDERS + 2
+        old.migrate()
+        on_card = submit_orders(old, provider)
+        sales = sell_in_the_shop(old, shop)
+        with old.program.running(*RUN) as process:
+            leave_work_in_flight(old, provider, shop, sales, on_card)
+            old.run(GUIDE.span("settings set paused"))
+            if gateway == "stripe":  # one server stops first, whereas several servers keep running
+                assert process.stop().code == 0
+            new.migrate()
+            assert process.process.wait(60) == (0 if gateway == "stripe" else 3)
+
+        with new.program.running(*RUN) as process:  # with the settings and the adapter of 0.4.0
+            new.run(GUIDE.span("jobs rebuild"))
+            new.run(GUIDE.span("orderwright customers index"))
+            custom.end_delays()
+            new.await_event("Captured", *on_card[1:])
+            new.await_event("PickAccepted", *on_card)
+            replace_the_paper(new)
+            assert process.stop().code == 0
+
+        connection |= {"follow_stock": True, "send_refunds": True}
+        new.program.environment |= provider.new_settings | {"ORDERWRIGHT_SHOPS": json.dumps({"main": connection})}
+        sync = GUIDE.span("shops sync").replace("NAME", "main").replace("DATE", YESTERDAY)
+        for command in (f"{sync} --dry-run", sync):
+            assert [row["subject"] for row in new.query(command) if row["action"] == "older"] == [sales["older"]]
+
+        with new.program.running(*RUN) as process:
+            if on_card:
+                new.run("payments sync REFUNDING")  # in place of the provider's webhook
+            release_the_refunds(new, provider)
+            decide_on_the_items(new, shop, sales)
+            ship_everything(new, sales)
+            new.await_event("OrderClosed", *PREPAID, *on_card, *sales.values())
+            new.await_workers()
+            check_shop_and_stock(new, shop, sales, on_card)
+            check_money_and_emails(new, provider, mail, on_card)
+            problems = {finding["check"] for finding in new.query("doctor") if finding["state"] in {"warn", "fail"}}
+            assert problems <= {"fsync", "synchronous_commit", "full_page_writes", "master key", "shop address"}
+            assert process.stop().code == 0

@@ -81,6 +81,7 @@ def test_a_dump_of_each_older_format_is_restored_whole(
         assert len(simulator.rows("SELECT key FROM captures")) == 3
 
 
+@pytest.mark.night
 def test_a_table_that_an_uncorrected_restore_lost_is_reported_and_can_be_copied_back(
     postgres_server: PostgresServer, empty_database: str, tmp_path: Path
 ) -> None:

@@ -75,6 +75,7 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
     assert (resubmitted["already_known"], resubmitted["accepted"]) == (len(ORDERS), 0)
 
 
+@pytest.mark.night
 def test_the_guide_encrypts_old_notes_and_ships_a_held_backorder(
     environment: dict[str, str], simulator: Simulator, tmp_path: Path
 ) -> None:

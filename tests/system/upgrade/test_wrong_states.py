@@ -9,6 +9,8 @@ from tests.kit.servers.stripe import SECRET_KEY
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import RELEASE_0_3_0, await_event, checkout_release
 
+pytestmark = pytest.mark.night
+
 GUIDE = Page("docs/operations/upgrade.md")
 EVENTS = "SELECT * FROM events ORDER BY position"
 EBOOK = {"sku": "EBOOK", "quantity": 1, "amount": 500, "digital": True}
@@ -49,7 +51,6 @@ def ship_a_repriced_line_twice(old):
         worker.stop()
 
 
-@pytest.mark.night
 def test_reconcile_lists_the_wrong_states_and_changes_no_event(empty_database, simulator, tmp_path):
     environment = {
         "DATABASE_URL": empty_database,
