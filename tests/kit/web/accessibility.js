@@ -1,9 +1,11 @@
 // Accessibility measurements of the rendered page. All <details> elements are expanded first.
 const expandAll = () => document.querySelectorAll("details").forEach((element) => { element.open = true; });
 
-// Parse any CSS color into RGBA by drawing it on a canvas.
+// Parse any CSS color into RGBA by drawing it on a canvas. That is slow, and a page has few colors.
 const canvas = document.createElement("canvas").getContext("2d", { willReadFrequently: true });
-function parseColor(text) {
+const parsedColors = {};
+const parseColor = (text) => (parsedColors[text] ??= drawColor(text));
+function drawColor(text) {
   canvas.clearRect(0, 0, 1, 1);
   canvas.fillStyle = text;
   canvas.fillRect(0, 0, 1, 1);

@@ -1,4 +1,4 @@
-"""A routine day with 300 orders, played in the dashboard by a member of staff with the operate role."""
+"""A routine day, played in the dashboard by a member of staff with the operate role."""
 
 import json
 from collections import Counter, defaultdict
@@ -25,17 +25,21 @@ NAMES = {
     for size in ("XS", "S", "M", "L", "XL")
 }
 SKUS = list(NAMES)
-ORDERED = {f"A-{number}": SKUS[number % len(SKUS)] for number in range(300)}
-PRICES = {order_id: 2000 + number for number, order_id in enumerate(ORDERED)}
-OPENING_STOCK = 7  # of each SKU, so that the last 20 orders wait for the delivery
+NUMBERS = range(40, 340)
+ORDERED = {f"A-{number}": SKUS[number % len(SKUS)] for number in NUMBERS}
+PRICES = {f"A-{number}": 2000 + number for number in NUMBERS}
 DELIVERED = 5
 SWAPPED = "A-42"  # a TEE-NAVY-M, which becomes a TEE-NAVY-XL and is then returned
-SCANNED = "A-5"
+SCANNED = "A-45"
 SHIPPING_SUBJECT = "Your parcel is on its way"
 CUSTOMER = 'Exämple <i>"Bûyer"</i>'
 
 
-def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path):
+@pytest.mark.parametrize("count", [50, pytest.param(300, marks=pytest.mark.night)])
+def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path, count):
+    order_ids = list(ORDERED)[:count]
+    opening_stock = count // len(SKUS)  # of each SKU, so that the last orders wait for the delivery
+    on_hand = opening_stock + DELIVERED
     with smtp_server() as mail:
         settings = {
             "ORDERWRIGHT_SHOW_PERSONAL_DATA": "true",
@@ -45,8 +49,8 @@ def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention
             "ORDERWRIGHT_MAIL_FROM": "Shirts <orders@shop.example>",
         }
         with open_shop(tmp_path, database, settings) as shop:
-            shop.receive(*SKUS, units=OPENING_STOCK)
-            shop.submit([order(order_id) for order_id in ORDERED])
+            shop.receive(*SKUS, units=opening_stock)
+            shop.submit([order(order_id) for order_id in order_ids])
             add_users(database, Role.OPERATE)
             staff = Staff(browser, shop.address)
             staff.start()
@@ -55,17 +59,17 @@ def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention
             staff.see("Nothing needs attention.")
 
             find_the_customer_and_swap_a_size(staff, shop)
-            receive_the_delivery(staff, shop)
-            count_two_products(staff, shop, tmp_path / "count.csv")
+            receive_the_delivery(staff, shop, count, on_hand)
+            count_two_products(staff, shop, tmp_path / "count.csv", on_hand)
             pack_one_parcel(staff, shop)
-            ship_the_rest_in_batches(staff, shop)
+            ship_the_rest_in_batches(staff, shop, count - 1)
             settle_a_return(staff, shop)
 
-            assert shop.ledger_by_order("captures") == PRICES
+            assert shop.ledger_by_order("captures") == {order_id: PRICES[order_id] for order_id in order_ids}
             assert shop.ledger_by_order("refunds") == {SWAPPED: PRICES[SWAPPED]}
             assert shop.ledger_by_order("voids") == {}
-            check_the_stock(shop)
-            check_the_emails(mail)
+            check_the_stock(shop, order_ids, on_hand)
+            check_the_emails(mail, order_ids)
             staff.click_link("Home")
             staff.see("Nothing needs attention.")
     assert not staff.faults, "\n".join(staff.faults)
@@ -101,7 +105,7 @@ def find_the_customer_and_swap_a_size(staff, shop):
     staff.see("Applied", "T-shirt, navy, XL")
 
 
-def receive_the_delivery(staff, shop):
+def receive_the_delivery(staff, shop, count, on_hand):
     staff.click_link("Stock")
     staff.see("On hand", *NAMES.values())
     staff.click_link("Receive stock")
@@ -109,25 +113,27 @@ def receive_the_delivery(staff, shop):
     staff.fill("PO-7", "Delivery ID")
     staff.paste("\n".join(f"{sku}\t{DELIVERED}" for sku in SKUS))
     staff.click_button("Review")
-    staff.see("7 → 12", *NAMES.values())
+    staff.see(f"{on_hand - DELIVERED} → {on_hand}", *NAMES.values())
     staff.confirm("Add 200 units of 40 SKUs at MAIN")
     await_that(shop.is_idle)
-    assert shop.rows("SELECT sum(allocated), sum(backordered) FROM stock_levels_v1") == [(300, 0)]
+    assert shop.rows("SELECT sum(allocated), sum(backordered) FROM stock_levels_v1") == [(count, 0)]
 
 
-def count_two_products(staff, shop, file):
-    file.write_text("SKU;Counted\nTEE-RED-S;11\nTEE-RED-M;12\n", encoding="utf-8")
+def count_two_products(staff, shop, file, on_hand):
+    found = on_hand - 1
+    allocated = on_hand - DELIVERED + 1
+    file.write_text(f"SKU;Counted\nTEE-RED-S;{found}\nTEE-RED-M;{on_hand}\n", encoding="utf-8")
     staff.click_link("Count stock")
     staff.see("Units counted")
     staff.browser.find_element(By.NAME, "file").send_keys(str(file))
     staff.check("No, or I counted them too")
     staff.click_button("Review")
-    staff.see("12 → 11", "T-shirt, red, S", "stays at 12", "Units added: 0. Units written off: 1.")
-    staff.confirm("Record a count of 23 units of 2 SKUs at MAIN")
+    staff.see(f"{on_hand} → {found}", "T-shirt, red, S", f"stays at {on_hand}", "Units added: 0. Units written off: 1.")
+    staff.confirm(f"Record a count of {found + on_hand} units of 2 SKUs at MAIN")
     await_that(shop.is_idle)
     staff.fill("shirt red" + Keys.ENTER, "Product name")
     await_that(lambda: "navy" not in staff.text())
-    staff.see("T-shirt, red, S", "MAIN 11 8 0 3")
+    staff.see("T-shirt, red, S", f"MAIN {found} {allocated} 0 3")
 
 
 def pack_one_parcel(staff, shop):
@@ -145,12 +151,12 @@ def pack_one_parcel(staff, shop):
     assert shop.ledger_by_order("captures") == {SCANNED: PRICES[SCANNED]}
 
 
-def ship_the_rest_in_batches(staff, shop):
+def ship_the_rest_in_batches(staff, shop, count):
     """Ship the pick list page by page. Only the first batch, which has the swapped order, gets the slow page checks."""
     questions = []
-    for waiting in (299, 199, 99):
+    for waiting in range(count, 0, -100):
         size = min(waiting, 100)
-        look = staff.see if waiting == 299 else staff.wait_for_text
+        look = staff.see if waiting == count else staff.wait_for_text
         staff.visit("/warehouse")
         look("Pick list", f"{waiting} parcels")
         staff.browser.find_element(By.CSS_SELECTOR, "[data-select-all]").click()
@@ -191,15 +197,15 @@ def settle_a_return(staff, shop):
     staff.see("Completed", "Refund of €20.42")
 
 
-def check_the_stock(shop):
-    expected = Counter(dict.fromkeys(SKUS, OPENING_STOCK + DELIVERED))
-    expected.subtract(sku for order_id, sku in ORDERED.items() if order_id != SWAPPED)
+def check_the_stock(shop, order_ids, on_hand):
+    expected = Counter(dict.fromkeys(SKUS, on_hand))
+    expected.subtract(ORDERED[order_id] for order_id in order_ids if order_id != SWAPPED)
     expected["TEE-RED-S"] -= 1
     rows = shop.rows("SELECT sku, on_hand, allocated, backordered FROM stock_levels_v1 WHERE sku = ANY (%s)", SKUS)
     assert sorted(rows) == sorted((sku, units, 0, 0) for sku, units in expected.items())
 
 
-def check_the_emails(mail):
+def check_the_emails(mail, order_ids):
     """Each customer gets one shipping email, which names the product. The return adds two emails."""
     subjects = defaultdict(list)
     shipped = {**ORDERED, SWAPPED: "TEE-NAVY-XL"}
@@ -209,6 +215,6 @@ def check_the_emails(mail):
         subjects[order_id].append(subject)
         if subject == SHIPPING_SUBJECT:
             assert NAMES[shipped[order_id]] in message.get_body(("plain",)).get_content()
-    expected = {order_id: [SHIPPING_SUBJECT] for order_id in ORDERED}
+    expected = {order_id: [SHIPPING_SUBJECT] for order_id in order_ids}
     expected[SWAPPED] += ["Your return is approved", "Your refund"]
     assert subjects == expected

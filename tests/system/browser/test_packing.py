@@ -5,15 +5,22 @@ from selenium.webdriver import Keys
 from selenium.webdriver.common.by import By
 
 from tests.kit.waiting import await_that
+from tests.kit.web.dashboard_server import open_shop
 
 pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
-ORDER_IDS = [f"PACK-{number}" for number in range(1, 21)]
 LINES = [
     {"sku": "TEA", "name": "Green tea, 100 g", "quantity": 2, "amount": 500},
     {"sku": "MUG", "name": "Stoneware mug", "quantity": 1, "amount": 0, "text": "Best teacher"},
 ]
 MUG_AS_EAN_13 = "0036000291452"
+
+
+@pytest.fixture
+def shop(browser, database, tmp_path):
+    """Each test counts the stock and the parcels, so it has its own installation."""
+    with open_shop(tmp_path, database) as shop:
+        yield shop
 
 
 def scan(user, *codes):
@@ -27,8 +34,10 @@ def shipped(shop):
     return shop.rows("SELECT count(*) FROM events WHERE type = 'HandedOver'")[0][0]
 
 
-def test_twenty_parcels_are_packed_and_shipped_by_keyboard(shop, user):
-    shop.process_orders(*ORDER_IDS, lines=LINES, gift_message="Thank you for a great year")
+@pytest.mark.parametrize("count", [3, pytest.param(20, marks=pytest.mark.night)])
+def test_parcels_are_packed_and_shipped_by_keyboard(shop, user, count):
+    order_ids = [f"PACK-{number}" for number in range(1, count + 1)]
+    shop.process_orders(*order_ids, lines=LINES, gift_message="Thank you for a great year")
     user.visit("/slips")
     slips = {
         slip.find_element(By.TAG_NAME, "h2").text.removeprefix("Order "): slip.find_element(By.TAG_NAME, "figure").text
@@ -53,10 +62,11 @@ def test_twenty_parcels_are_packed_and_shipped_by_keyboard(shop, user):
     assert "Refused: too many" in scan(user, MUG_AS_EAN_13)
     assert shipped(shop) == 0
 
-    for order_id in ORDER_IDS:
+    for order_id in order_ids:
         if order_id != "PACK-1":
             assert "Packed." in scan(user, slips[order_id], "TEA", MUG_AS_EAN_13, "TEA")
         user.keys(Keys.F2)
         user.wait_for_text(f"Parcel 1 of order {order_id} has shipped")
-    assert (shipped(shop), shop.on_hand("TEA"), shop.on_hand("MUG"), shop.on_hand("JUG")) == (20, 60, 80, 80)
-    assert shop.ledger("captures", "PACK-20") == [500]
+    assert shipped(shop) == count
+    assert [shop.on_hand(sku) for sku in ("TEA", "MUG", "JUG")] == [100 - 2 * count, 100 - count, 80]
+    assert shop.ledger("captures", order_ids[-1]) == [500]

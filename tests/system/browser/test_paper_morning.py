@@ -1,4 +1,4 @@
-"""A morning with 100 parcels in a warehouse that packs from paper. Support changes five orders after the printing.
+"""A morning in a warehouse that packs from paper. Support changes five orders after the printing.
 
 The test reads the printed labels, and keeps its own record of which label is on each box of the trolley.
 """
@@ -24,6 +24,7 @@ PRICES = {f"M-{number}": 2000 + number for number in range(1, 101)}
 NEW_STREETS = {"M-7": "Hafenweg 7", "M-48": "Deichweg 48", "M-93": "Elbufer 93"}
 CANCELLED = ("M-12", "M-60")
 CONFIRMED_LATE = "M-93"
+FEW_PRICES = {order_id: PRICES[order_id] for order_id in ("M-1", "M-2", *NEW_STREETS, *CANCELLED)}
 PHONE = {"width": 360, "height": 740, "deviceScaleFactor": 2, "mobile": True}
 LABEL_SOURCES = "return [...document.querySelectorAll('article img')].map((image) => image.src)"
 
@@ -33,14 +34,15 @@ class Label(NamedTuple):
     tracking: str
 
 
-def test_no_box_leaves_with_an_old_address_or_for_a_cancelled_order(browser, database, tmp_path):
+@pytest.mark.parametrize("prices", [FEW_PRICES, pytest.param(PRICES, marks=pytest.mark.night)], ids=len)
+def test_no_box_leaves_with_an_old_address_or_for_a_cancelled_order(browser, database, tmp_path, prices):
     with open_shop(tmp_path, database) as shop:
-        shop.submit([order(order_id) for order_id in PRICES])
+        shop.submit([order(order_id) for order_id in prices])
         add_users(database, Role.WAREHOUSE, Role.OPERATE)
         staff = Staff(browser, shop.address)
 
         sign_in(staff, Role.WAREHOUSE)
-        trolley = print_new_documents(staff, 100)
+        trolley = print_new_documents(staff, len(prices))
         assert {label.street for label in trolley.values()} == {BERLIN["street"]}
 
         sign_in(staff, Role.OPERATE)
@@ -55,14 +57,14 @@ def test_no_box_leaves_with_an_old_address_or_for_a_cancelled_order(browser, dat
         pull_the_cancelled_parcels(staff, shop, trolley)
         ship_the_last_parcel(staff, trolley, new_labels)
 
-        shipped = {order_id: price for order_id, price in PRICES.items() if order_id not in CANCELLED}
+        shipped = {order_id: price for order_id, price in prices.items() if order_id not in CANCELLED}
         assert shop.ledger_by_order("captures") == shipped
         assert shop.ledger_by_order("voids") == {order_id: PRICES[order_id] for order_id in CANCELLED}
         streets = {order_id: label.street for order_id, label in trolley.items()}
         assert streets == dict.fromkeys(shipped, BERLIN["street"]) | NEW_STREETS
         for order_id in NEW_STREETS:
             assert shop.valid_labels(order_id) == [trolley[order_id].tracking]
-        assert (shop.on_hand("TEA"), shop.allocated("TEA")) == (2, 0)
+        assert (shop.on_hand("TEA"), shop.allocated("TEA")) == (100 - len(shipped), 0)
         staff.click_link("Home")
         staff.see("Nothing needs attention.")
     assert not staff.faults, "\n".join(staff.faults)
@@ -89,7 +91,7 @@ def see_on_a_phone(staff, *texts):
 def print_new_documents(staff, count):
     """Print the labels and slips that are not printed yet, and return the labels by order ID."""
     staff.click_link("Warehouse")
-    if count < len(PRICES):  # this list also has printed, changed and cancelled parcels
+    if count == len(NEW_STREETS):  # this list also has printed, changed and cancelled parcels
         see_on_a_phone(staff, f"Print {count} new labels")
     staff.click_link(f"Print {count} new labels")
     staff.wait_for_text("Shipping labels")
@@ -154,14 +156,17 @@ def parcels_to_pull(staff):
 
 def ship_the_batch(staff, shop, trolley, new_labels):
     """Printing a new label confirms nothing, so the batch skips the box that the packer has not corrected yet."""
-    questions = review_all_parcels(staff, 98)
+    count = len(trolley) - len(CANCELLED)
+    questions = review_all_parcels(staff, count)
     assert questions.keys() == NEW_STREETS.keys()
     assert parcels_to_pull(staff) == list(CANCELLED)
     for order_id in sorted(NEW_STREETS.keys() - {CONFIRMED_LATE}):
         replace_the_label(questions[order_id], order_id, trolley, new_labels)
     staff.click_button("Confirm")
-    see_on_a_phone(staff, "Shipped 97 parcels.", "Do not give a skipped parcel to the carrier.", CONFIRMED_LATE)
-    assert PRICES.keys() - shop.ledger_by_order("captures").keys() == {CONFIRMED_LATE, *CANCELLED}
+    see_on_a_phone(
+        staff, f"Shipped {count - 1} parcels.", "Do not give a skipped parcel to the carrier.", CONFIRMED_LATE
+    )
+    assert trolley.keys() - shop.ledger_by_order("captures").keys() == {CONFIRMED_LATE, *CANCELLED}
 
 
 def pull_the_cancelled_parcels(staff, shop, trolley):
