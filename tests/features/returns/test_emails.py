@@ -143,6 +143,15 @@ def test_a_shop_with_its_own_template_for_either_email_sends_both(shipped, tmp_p
     assert summary(server.messages) == list(zip(subjects, (0, 1), strict=True))
 
 
+def test_the_return_address_in_a_shops_own_template_has_the_order_of_its_country(shipped, tmp_path):
+    (tmp_path / "de").mkdir()
+    (tmp_path / "de" / "return_approved.txt").write_text("Subject: Own\n\n{{ return_address }}")
+    place = {"name": "Shop", "street": "1 Elm St", "city": "Boston", "region": "MA", "postal_code": "02108"}
+    with mail_server_of(shipped, mail_templates=tmp_path, ship_from={"north": place | {"country": "US"}}) as server:
+        shipped.do(c.CreateReturn("o1"))
+    assert "Shop, 1 Elm St, Boston MA 02108, US" in text_of(server.messages[0])
+
+
 def test_an_email_service_gets_both_messages_with_their_usual_keys_and_facts(shipped):
     shipped.do(c.CreateReturn("o1", lines={1: 2}, label=True))
     facts = {"return_number": "1", "lines": "2 x cup", "warehouse": "north", "language": "de"}
