@@ -81,14 +81,6 @@ def test_a_second_parcel_is_paid_from_the_same_payment_or_from_the_stored_card(
     assert {status for status, _, _ in payments} == {"succeeded"}
 
 
-def test_automatically_captured_payment_is_not_captured_again(shop: PaidShop, stripe_account: StripeAccount) -> None:
-    shop.receive("cup")
-    shop.receive("pot")
-    place(shop, stripe_account.paid(4499, capture_method="automatic"))
-    run_until(shop, lambda: shop.closed("o1"))
-    assert captures(stripe_account) == [("succeeded", 4499, 4499)]
-
-
 @pytest.mark.parametrize(
     ("method", "expected"), [("manual", ("canceled", 4499, 0)), ("automatic", ("succeeded", 4499, 4499))]
 )
