@@ -131,7 +131,7 @@ def shop():
         yield shop
 
 
-@pytest.mark.parametrize("number", range(3))
+@pytest.mark.parametrize("number", [0, *(pytest.param(number, marks=pytest.mark.night) for number in (1, 2))])
 def test_the_short_run_finds_the_differences_of_its_period_and_invents_none(shop, number):
     random, kinds = Random(run_seed() * 1000 + number), set()
     play(shop, random)

@@ -158,7 +158,7 @@ class RecordingModel(OrderSummaries):
             self.positions[event.stream].append(event.position)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.night) for seed in (1, 2, 3))])
 def test_events_are_applied_once_in_stream_order_during_repartitioning(database: str, seed: int) -> None:
     random = Random(seed)
     history, stored = generate_history(64 + seed, 250).appended, 0
