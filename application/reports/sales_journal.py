@@ -7,6 +7,7 @@ earlier events, so it never changes. The money comes from `balance`, and the ent
     - the paid refunds that name shipped goods or their shipping
     - other returned money, as far as it exceeds the prepayment
     - write-offs
+    - the cash on delivery of parcels that were lost or refused
 
 The "prepayment" is all money that paid for no shipped goods. It never was a sale, so its refund reduces none. If the
 goods ship after such a refund, an `adjustment` entry reduces their sale. Amounts are in minor units.
@@ -22,20 +23,24 @@ from msgspec.structs import replace
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.reports.sales_amounts import Amounts, Prices
 from orderwright.domain import payment as payments
-from orderwright.domain.fulfillment import HandedOver, ShipmentAccepted
+from orderwright.domain.fulfillment import DeliveryWithdrawn, HandedOver, ShipmentAccepted, Undelivered
 from orderwright.domain.order import PaidElsewhere
 from orderwright.domain.process import MoneyOwedSettled, OrderView, extend
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.payments.capture_amounts import incurs_fees
-from orderwright.domain.returns import ReturnCredited
+from orderwright.domain.process.returns import eligibility, uncollected_cash
+from orderwright.domain.returns import ReturnCredited, ReturnSettled
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units, by_line
 
 _GROUPED = (ShopRefundRecorded, MoneyOwedSettled, ShopOrderRead, ShipmentAccepted, payments.ParcelSettled)
 """One command can append several of these events, and the balance is right only after the last of them."""
+_DELIVERY_EVENTS = (Undelivered, DeliveryWithdrawn, ReturnSettled)
+"""These events change the sales only of an order that is paid on delivery."""
 SALES_EVENTS = (
     *_GROUPED,
+    *_DELIVERY_EVENTS,
     HandedOver,
     PaidElsewhere,
     ReturnCredited,
@@ -76,6 +81,8 @@ def entries(order_id: str, history: Iterable[RecordedEvent]) -> Iterator[tuple[R
         view = extend(view, recorded.stream, [event])
         if not isinstance(event, SALES_EVENTS):
             continue
+        if isinstance(event, _DELIVERY_EVENTS) and not view.placed.cash_on_delivery:
+            continue
         money = balance(view)
         journal.note(view, event)
         if isinstance(event, HandedOver | ShipmentAccepted):
@@ -105,6 +112,7 @@ class _Journal:
         self._named = Amounts()  # the part of it that refunds of goods or shipping have caused
         self._has_sold_shipping = False
         self._paid_elsewhere = 0
+        self._uncollected = 0  # the part of `_paid_elsewhere` that undelivered parcels did not collect
         self._refunded = 0
         self._repaid = 0
         self._lost = 0
@@ -133,13 +141,18 @@ class _Journal:
         if written_off := money.written_off - self._written_off:
             self._written_off = money.written_off
             yield Entry("write_off", Amounts.unitemized(-written_off))
-        reduced = self._reductions(view, money)
+        not_sold = _uncollected_sales(view)
+        reduced = self._reductions(view, money) + not_sold
+        if not_sold.total and reduced.total >= self._sold.total:
+            reduced = self._sold
+        newly_uncollected = not_sold.total - self._uncollected
+        self._uncollected = not_sold.total
         # A customer can pay in another way for shipped goods that the gateway was to collect.
         uncollected = self._sold.total - self._paid_elsewhere - money.received - money.written_off
         entry = Entry(
             "",
             self._reduced - reduced,
-            paid_elsewhere=self._use_payment_elsewhere(view, money, uncollected),
+            paid_elsewhere=self._use_payment_elsewhere(view, money, uncollected) - newly_uncollected,
             refunded=money.refunded - self._refunded,
             repaid=money.repaid - self._repaid,
             charged_back=money.lost - self._lost,
@@ -209,6 +222,7 @@ class _Journal:
         total = Amounts()
         earlier = Counter[int]()
         with_fees = [(credit.at, by_line(credit.units)) for credit in view.returns.credits if credit.order_fees]
+        of_unpaid_parcels = [(credit.at, by_line(credit.units)) for credit in uncollected_cash.claim_credits(view)]
         for refund in refunds:
             units = earlier + by_line(refund.units)
             goods = prices.of_units(units) - prices.of_units(earlier)
@@ -218,9 +232,23 @@ class _Journal:
             covered = goods + prices.shipping if refund.shipping else goods
             if (refund.at, by_line(refund.units)) in with_fees:
                 covered += prices.fees
+            if (refund.at, by_line(refund.units)) in of_unpaid_parcels:  # `_uncollected_sales` has the rest
+                covered = covered.fraction(min(refund.approved, covered.total), covered.total)
             whole = covered + Amounts.unitemized(refund.approved - covered.total)
             total += whole.fraction(refund.paid, refund.approved)
         return total
+
+
+def _uncollected_sales(view: OrderView) -> Amounts:
+    """Return the part of the sales that lost or refused parcels were to collect."""
+    unpaid = uncollected_cash.by_parcel(view)
+    if not unpaid:
+        return Amounts()
+    prices = Prices(view)
+    value = prices.of_units(by_line(units for number in unpaid for units in view.fulfillments[number].units))
+    if min(eligibility.shipped_parcels(view)) in unpaid or sum(unpaid.values()) > value.total:
+        value += prices.shipping + prices.fees
+    return value.fraction(min(sum(unpaid.values()), value.total), value.total)
 
 
 def _rounding(view: OrderView, price: int) -> int:

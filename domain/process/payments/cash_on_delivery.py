@@ -56,12 +56,17 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
         return PaymentOnDelivery(kind="unpaid")
     if reason := _doubt(view):
         return PaymentOnDelivery(kind="check", reason=reason)
+    amount = due_for_parcel(view, number, units)
+    return PaymentOnDelivery(kind="collect", amount=view.money(amount)) if amount else None
+
+
+def due_for_parcel(view: OrderView, number: int, units: Sequence[Units] = ()) -> int:
+    """Return the parcel's share of the order's cash on delivery, whether or not the parcel has left."""
     sequence = _parcels_in_sequence(view)
     earlier = Counter[int]()
     for other in sequence[: sequence.index(number)] if number in sequence else sequence:
         earlier += by_line(view.fulfillments[other].units)
-    amount = _due(view, earlier + by_line(units or parcel.units)) - _due(view, earlier)
-    return PaymentOnDelivery(kind="collect", amount=view.money(amount)) if amount else None
+    return _due(view, earlier + by_line(units or view.fulfillments[number].units)) - _due(view, earlier)
 
 
 def amount_to_collect(view: OrderView, number: int) -> Money | None:
@@ -77,11 +82,15 @@ def never_collected(view: OrderView, unused: int) -> int:
     """
     if not view.placed.cash_on_delivery or view.process.shop.last_read:
         return 0
-    may_have_paid_in_shop = any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
     has_shipped_cancelled_goods = any(parcel.sent_report for parcel in view.fulfillments.values())
-    if may_have_paid_in_shop or has_shipped_cancelled_goods:
+    if may_have_paid_in_shop(view) or has_shipped_cancelled_goods:
         return 0
     return min(view.placed.cash_on_delivery, max(0, unused - _paid_late(view)))
+
+
+def may_have_paid_in_shop(view: OrderView) -> bool:
+    """Return whether a later export of an imported order suggests a payment."""
+    return any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
 
 
 def _paid_late(view: OrderView) -> int:

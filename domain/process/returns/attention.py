@@ -17,7 +17,7 @@ from orderwright.domain.process.returns import (
     refund_coverage,
 )
 from orderwright.domain.process.returns.settlement import left_to_refund
-from orderwright.domain.process.returns.shop_attention import is_unpaid_parcel
+from orderwright.domain.process.returns.uncollected_cash import is_unpaid_parcel
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
@@ -27,7 +27,8 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
     """Yield lost and returned parcels until claims or refunds cover their goods, by line or by amount."""
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, coverage in sorted(refund_coverage.of_undelivered_parcels(view).items()):
-        if not coverage.uncovered or (is_unpaid_parcel(view, number) and eligibility.claimable_units(view, number)):
+        has_shop_item = view.process.shop.last_read is not None and is_unpaid_parcel(view, number)
+        if not coverage.uncovered or (has_shop_item and eligibility.claimable_units(view, number)):
             continue
         parcel = view.fulfillments[number]
         in_returns = coverage.unresolved - eligibility.claimable_units(view, number)

@@ -19,7 +19,7 @@ from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import lost_refunds, refunds
 from orderwright.domain.process.payments.balance import balance, refunded_at_provider, refunded_by_amount
-from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
+from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage, uncollected_cash
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import (
     Replacement,
@@ -208,7 +208,7 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
 
 
 def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> ReturnCredited:
-    """Return the refund for the settled units: their price, less the fee and the earlier refunds to deduct."""
+    """Return the refund for the settled units: their price, less the fee, uncollected cash and earlier refunds."""
     placed = paid.placed
     units = units_of(paid, paid_quantities(view, paid, settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
@@ -232,7 +232,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             Text("the payment gateway accepts only multiples of ", paid.money(placed.amount_step)),
             field="fee",
         )
-    due = value - terms.fee
+    due = max(0, value - terms.fee - uncollected_cash.to_withhold(view, settled.number))
     external = 0  # deducted for refunds at the provider and lost disputes
     own = 0  # deducted for the shop's other refunds that named no goods
     if terms.earlier_refunds is not EarlierRefunds.IGNORE:

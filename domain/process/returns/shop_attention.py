@@ -8,6 +8,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, C
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED
 from orderwright.domain.process.returns import eligibility, refund_coverage
+from orderwright.domain.process.returns.uncollected_cash import is_unpaid_parcel
 from orderwright.domain.process.shops.changes import link_to_shop
 from orderwright.domain.returns import Resolution, ReturnStatus
 from orderwright.domain.text import Text
@@ -64,17 +65,6 @@ def parcel_items(view: OrderView) -> Iterator[Item]:
             problem = f"Parcel {number} was returned, and refunded in the shop, but is not in stock here"
             advice = "Restock it if the goods are back. Otherwise dismiss this item."
             yield _parcel_item(view, number, problem, advice, (_restock(view, number),))
-
-
-def is_unpaid_parcel(view: OrderView, number: int) -> bool:
-    """Return whether the customer will never pay for a shipped parcel, so that no refund is due."""
-    read = view.process.shop.last_read
-    if read is None or not view.placed.total.amount:
-        return False
-    parcels = eligibility.shipped_parcels(view)
-    if read.is_unpaid and (read.status == "cancelled" or parcels[number].undelivered == "returned"):
-        return True
-    return read.is_paid_on_delivery and all(parcel.undelivered for parcel in parcels.values())
 
 
 def _unpaid_parcel_item(view: OrderView, number: int, *, is_ended: bool) -> Item:

@@ -196,6 +196,63 @@ def test_a_replacement_is_free_only_if_the_first_parcel_was_delivered(shop, prob
     assert to_collect(shop, "again") == {1: expected}
 
 
+def sales(shop):
+    """Return the sums of the sales report in cents: the total, the goods, the shipping and the payment elsewhere."""
+    rows = list(sales_rows(shop.store, ALL_DAYS))
+    return [sum(getattr(row, name) for row in rows) * 100 for name in ("total", "goods", "shipping", "paid_elsewhere")]
+
+
+@pytest.mark.parametrize("outcome", ["lost", "returned"])
+@pytest.mark.parametrize("gift_card", [0, 700])
+def test_the_refund_of_an_undelivered_parcel_owes_only_the_gift_card(shop, outcome, gift_card):
+    shop.fill(cup=3, pot=1)
+    order(shop, gift_card=gift_card)
+    shop.ship(outcome=outcome)
+    assert sales(shop)[0] == gift_card
+    shop.do(c.ResolveParcel("o1", resolution="refund", lines={2: 1}))
+    shop.do(c.ResolveParcel("o1", resolution="refund", shipping=True))
+    assert paid_and_owed(shop)[1] == gift_card
+    for item in money_owed(shop.view("o1")):
+        shop.do(c.SettleMoneyOwed("o1", item=item.key, note="credited"))
+    assert (sales(shop), order_items(shop.view("o1"))) == ([0, 0, 0, gift_card], [])
+
+
+def test_a_refused_parcel_leaves_the_sale_and_the_refunds_of_a_delivered_one(shop):
+    split_order(shop)
+    for number, outcome in ((1, "delivered"), (2, "returned")):
+        shop.do(c.ShipParcel("o1", parcel=number))
+        shop.do(c.RecordDelivery("o1", parcel=number, outcome=outcome))
+    shop.do(c.ResolveParcel("o1", parcel=2, resolution="refund"))
+    assert sales(shop) == [1000 + SHIPPING, 1000, SHIPPING, 1000 + SHIPPING]
+    shop.do(c.ResolveParcel("o1", parcel=1, problem="damaged", resolution="refund"))
+    assert paid_and_owed(shop)[1] == 1000
+
+
+@pytest.mark.parametrize(
+    "remedy",
+    [
+        c.ResolveParcel("o1", resolution="replace"),
+        c.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True),
+    ],
+)
+def test_a_lost_parcel_is_a_sale_again_once_it_is_reshipped_or_found(shop, remedy):
+    shop.fill(cup=6, pot=2)
+    order(shop)
+    shop.ship(outcome="lost")
+    assert sales(shop) == [0, 0, 0, 0]
+    shop.do(remedy)
+    assert sales(shop) == [TOTAL, 4000, SHIPPING, TOTAL]
+
+
+def test_an_undelivered_parcel_is_refunded_if_the_customer_may_have_paid_in_the_shop(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    shop.ship(outcome="lost")
+    shop.do(FlagShopChange("o1", change="edited"))
+    shop.do(c.ResolveParcel("o1", resolution="refund", shipping=True))
+    assert paid_and_owed(shop) == (TOTAL, TOTAL)
+
+
 @given(gift_card=st.integers(0, TOTAL - 1), deliveries=st.permutations(["cup", "cup", "cup", "pot"]), data=st.data())
 def test_the_parcels_collect_the_amount_once_in_any_sequence(gift_card, deliveries, data):
     with closing(Shop()) as shop:

@@ -3,7 +3,9 @@
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.reports.sales import sales_rows
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from tests.kit.reports import ALL_DAYS
 from tests.kit.shop.connected import STAFF
 
 
@@ -54,3 +56,17 @@ def test_a_partial_payment_or_another_total_leaves_the_amount_to_a_person(shop, 
     shop.fake.touch(shop.fake.orders[order], "orders/updated")
     shop.settle()
     assert instruction(shop, order).startswith("Check what to collect")
+
+
+@pytest.mark.parametrize("resolution", ["refund", "none"])
+def test_a_refused_parcel_is_no_sale_and_nothing_is_owed_for_it(shop, resolution):
+    order = shop.order({"CUP": 2}, method="cod")
+    shop.execute(c.ShipParcel, order, tracking="1Z999")
+    shop.settle()
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned")
+    shop.execute(c.ResolveParcel, order, resolution=resolution, restock=True)
+    shop.settle()
+    assert "money_owed" not in [item.kind for item in shop.items(order)]
+    rows = list(sales_rows(shop.memory.store, ALL_DAYS))
+    assert [row.type for row in rows] == ["shipment", "adjustment"]
+    assert sum(row.total for row in rows) == sum(row.tax for row in rows) == 0
