@@ -24,6 +24,9 @@ STATUSES = {
     "trash": {SkipReason.CANCELLED},
     "refunded": {SkipReason.REFUNDED},
 }
+LANGUAGE_KEYS = ("wpml_language", "trp_language", "weglot_language")
+"""The meta keys in which WPML, TranslatePress and Weglot store an order's language."""
+_LANGUAGE = re.compile(r"[a-z]{2,3}(?:[-_][A-Za-z]{2})?(?![A-Za-z0-9])")  # without a variant, as in de_DE_formal
 _META_DATA = {
     "_wcpay_mode": {"test": SkipReason.TEST},
     # WooCommerce's order fulfillments, which are recorded separately from the order's status.
@@ -122,7 +125,16 @@ class WooCommerceOrder(ExportedOrder):
             email=billing.text("email"),
             phone=shipping.text("phone") or billing.text("phone"),
             note=plain_text(order.text("customer_note")),
+            language=self._language(),
         )
+
+    def _language(self) -> str:
+        """Return the language of the checkout, which only a translation plugin records."""
+        for entry in self._order.children("meta_data"):
+            tag = entry.values.get("value")
+            if entry.text("key") in LANGUAGE_KEYS and isinstance(tag, str) and (match := _LANGUAGE.match(tag)):
+                return match[0]
+        return ""
 
     def _variant_options(self, item: JsonObject) -> Collection[tuple[str, str]]:
         """Return the labels and values that the line's variation fixes. Only the catalog has them, and not a file."""

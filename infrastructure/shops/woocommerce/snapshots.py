@@ -10,7 +10,7 @@ from typing import Any
 from orderwright.application.imports.amount_inference import ExportedAmounts
 from orderwright.application.imports.order_conversion import SkipReason
 from orderwright.application.imports.value_parsers import JsonObject, parse_currency, parse_quantity
-from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder, plain_text
+from orderwright.application.imports.woocommerce import LANGUAGE_KEYS, STATUSES, WooCommerceOrder, plain_text
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Refund, RefundLine, Shipment
 from orderwright.domain.errors import CommandRefused
@@ -23,7 +23,14 @@ from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
 
 REPORTED = "_orderwright_notes"
 """The meta key of orders whose notes may report parcels. It saves a request for the notes of every other order."""
-_META_KEYS = (REPORTED, LAST_REQUEST, "_wcpay_mode", "_fulfillment_status", "_wc_shipment_tracking_items")
+_META_KEYS = (
+    REPORTED,
+    LAST_REQUEST,
+    "_wcpay_mode",
+    "_fulfillment_status",
+    "_wc_shipment_tracking_items",
+    *LANGUAGE_KEYS,
+)
 META_FILTER = {f"include_meta[{index}]": key for index, key in enumerate(_META_KEYS)}
 """Query parameters in PHP's array syntax. The route of a single order would read a list with commas as one key."""
 SUMMARY_FIELDS = (

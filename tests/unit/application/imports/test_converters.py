@@ -121,6 +121,23 @@ def test_a_woocommerce_shop_without_decimals_rounds_to_whole_units():
         from_woocommerce(order | {"total": "298.00"})
 
 
+@pytest.mark.parametrize(
+    ("key", "value", "language"),
+    [
+        ("wpml_language", "fr", "fr"),
+        ("wpml_language", "pt-br", "pt-br"),
+        ("trp_language", "de_DE_formal", "de_DE"),
+        ("weglot_language", "it", "it"),
+        ("wpml_language", "French", None),
+        ("wpml_language", ["fr"], None),
+        ("gift_language", "fr", None),
+    ],
+)
+def test_a_woocommerce_order_has_the_language_that_a_translation_plugin_stored(key, value, language):
+    order = woocommerce_order(meta_data=[{"key": key, "value": value}])
+    assert from_woocommerce(order, sku_from_name=True).order.get("language") == language
+
+
 def test_a_woocommerce_suborder_is_rejected():
     with pytest.raises(Refusal, match="parent_id"):
         from_woocommerce(woocommerce_order(parent_id=726), sku_from_name=True)
