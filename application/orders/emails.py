@@ -54,7 +54,9 @@ def order_emails(view: OrderView) -> tuple[OrderEmail, ...]:
     changes = view.order.email_changes
     emails = []
     for number, result in enumerate(view.process.emails, start=1):
-        reason = "no mail service is configured" if _had_no_service(result) else code_in_words(result.unsent_reason())
+        reason = (
+            "no mail service is configured" if result.had_no_mail_service() else code_in_words(result.unsent_reason())
+        )
         email = OrderEmail(
             number=number,
             description=describe_email(view, result.part, result.ordinal),
@@ -140,8 +142,3 @@ class ResendEmail(OrderCommand):
 def _content_of(view: OrderView, result: StepSucceeded) -> tuple[int, int]:
     """Return the part and ordinal of the first email with this content."""
     return result.part, view.process.original_email(result.ordinal)
-
-
-def _had_no_service(result: StepSucceeded) -> bool:
-    """Return whether the result comes from `mail_service = "none"`, which reports success without sending."""
-    return result.detail.startswith("none:")

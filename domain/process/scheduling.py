@@ -467,10 +467,15 @@ def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a job for each customer email that is still to be sent."""
-    for part, ordinal in applicable_emails(view):
-        key = (Step.NOTIFY, part, ordinal)
-        if key not in view.process.done and key not in view.process.failed:
-            yield _job(view, *key)
+    keys = [(Step.NOTIFY, part, ordinal) for part, ordinal in applicable_emails(view)]
+    unsent = [key for key in keys if key not in view.process.done and key not in view.process.failed]
+    for key in unsent:
+        _, number, return_email = ordinals.parse_email(key[2])
+        if return_email and return_email is not ReturnEmail.RETURN_REQUESTED:
+            confirmation = (Step.NOTIFY, 0, ordinals.return_email_ordinal(number, ReturnEmail.RETURN_REQUESTED))
+            if confirmation in unsent:
+                continue  # the confirmation of a request announces the answer, so it must arrive first
+        yield _job(view, *key)
 
 
 def applicable_emails(view: OrderView) -> list[tuple[int, int]]:

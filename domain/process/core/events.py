@@ -36,6 +36,10 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
             return ""
         return self.detail.removeprefix("refused (").removesuffix(")")
 
+    def had_no_mail_service(self) -> bool:
+        """Return whether this result comes from `mail_service = "none"`, which reports success without sending."""
+        return self.step is Step.NOTIFY and self.detail.startswith("none:")
+
     def email_rejection(self) -> str:
         """Return the error code if this is a rejected email, else "". An order without an email address gives ""."""
         code = self.unsent_reason()

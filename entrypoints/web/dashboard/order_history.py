@@ -339,6 +339,8 @@ def _describe_call(event: object) -> str:
 def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
     if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
         email, code = describe_email(view, event.part, event.ordinal), event.unsent_reason()
+        if event.had_no_mail_service():
+            return "Email not sent", f"{email}, because no mail service is configured"
         return ("Email not sent", f"{email} ({status(code)})") if code else (_EMAIL_SENT, email)
     if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
         return "Label not scanned", event.summary()

@@ -12,6 +12,7 @@ from orderwright.domain.outside import Pending, Refused
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
 from orderwright.entrypoints.web.dashboard.order_history import timeline
+from orderwright.infrastructure.gateways.offline_adapters import NoMail
 from tests.kit.emails import html_of, mail_server_of, text_of
 
 HOME = Address(name="Test Customer", street="Weg 2", postal_code="53111", city="Bonn", country="DE")
@@ -159,6 +160,27 @@ def test_an_email_service_gets_both_messages_with_their_usual_keys_and_facts(shi
         ("o1:notify:0:4000011", "return_approved", facts),
         ("o1:notify:0:4000014", "return_label", facts),
     ]
+
+
+def test_the_answer_to_a_request_waits_for_its_confirmation(shipped):
+    shipped.submit(order_id="o2", letters=("return_requested",), person=shipped.view("o1").placed.person)
+    shipped.ship("o2")
+    shipped.handler.execute(c.CreateReturn("o2", approve=False), actor="storefront")
+    shipped.handler.execute(c.ApproveReturn("o2", number=1), actor="staff")
+    assert len([job for job in shipped.store.runs() if job.key.step == "notify"]) == 1
+    shipped.do(c.CreateReturn("o1"))
+    templates = [row["template"] for row in shipped.ledger("mails") if row["key"].startswith("o2:")]
+    assert templates == ["parcel_shipped", "return_requested", "return_approved"]
+
+
+def test_the_timeline_shows_no_email_as_sent_without_an_email_service(shipped):
+    shipped.world.services.mail.notify = NoMail().notify
+    shipped.do(c.CreateReturn("o1"))
+    recorded = max(shipped.store.read_orders(["o1"]), key=lambda recorded: recorded.position)
+    event = SimpleNamespace(recorded=recorded, type="StepSucceeded", summary="", data={})
+    [row] = timeline(SimpleNamespace(events=[event], view=shipped.view("o1")))
+    assert row.title == "Email not sent"
+    assert row.description.endswith("because no mail service is configured")
 
 
 def test_a_request_is_confirmed_with_its_time_in_the_shops_zone_but_a_return_by_staff_is_not(shipped):
