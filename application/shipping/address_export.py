@@ -18,6 +18,7 @@ from orderwright.application.shipping.packer_question import reason_not_to_pack
 from orderwright.application.shipping.shipment_csv import parcel_reference
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.parcels import label_request
@@ -65,16 +66,7 @@ def address_row(view: OrderView, number: int, keys: Decryptor, defaults: LabelDe
     if payment and payment.kind == "check":
         raise CommandRefused(f"the amount to collect is unknown, because {payment.reason}; enter this parcel by hand")
     amount = payment.amount if payment else None
-    request = label_request(
-        view,
-        key="",
-        parcel_id="",
-        warehouse=parcel.warehouse(),
-        units=parcel.units,
-        address=view.order.address,
-        details=parcel.details,
-    )
-    request = defaults(request)
+    request = label_data(view, number, defaults)
     length, width, height = [f"{side:g}" for side in request.size_cm] if request.size_cm else ("", "", "")
     to = person.ship_to
     return AddressRow(
@@ -99,6 +91,21 @@ def address_row(view: OrderView, number: int, keys: Decryptor, defaults: LabelDe
         currency=amount.currency if amount else "",
         warehouse=parcel.warehouse(),
     )
+
+
+def label_data(view: OrderView, number: int, defaults: LabelDefaults) -> BuyLabel:
+    """Return the weight, size and service with which Orderwright would buy the parcel's label."""
+    parcel = view.fulfillments[number]
+    request = label_request(
+        view,
+        key="",
+        parcel_id="",
+        warehouse=parcel.warehouse(),
+        units=parcel.units,
+        address=view.order.address,
+        details=parcel.details,
+    )
+    return defaults(request)
 
 
 def address_file(rows: Sequence[AddressRow], media_type: str) -> bytes:

@@ -58,7 +58,7 @@ class PrintBatch(PublicModel):
 
     `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` is true if the pick list has more
     parcels than fit in one batch. `forms_left_out` lists the parcels whose label is in the file, but whose paper
-    customs forms must be printed separately.
+    customs forms must be printed separately. `without_weight` lists the parcels whose exported address has no weight.
     """
 
     content: bytes = field(repr=False)
@@ -67,6 +67,7 @@ class PrintBatch(PublicModel):
     skipped: tuple[SkippedParcel, ...]
     has_more: bool
     forms_left_out: tuple[str, ...] = ()
+    without_weight: tuple[str, ...] = ()
 
 
 def check_batch_size(count: int) -> None:

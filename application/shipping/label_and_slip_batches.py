@@ -144,7 +144,7 @@ class PrintBatchBuilder:
         selected, skipped, has_more = self._select(selection, "address")
         if selection.pick_list:  # the batch is complete without the pickups
             selected = [parcel for parcel in selected if parcel.view.fulfillments[parcel.number].needs_label()]
-        defaults = LabelDefaults(self.settings, self.shop_weights)
+        defaults = self.label_defaults()
         rows = {}
         included = []
         for parcel in selected:
@@ -159,8 +159,16 @@ class PrintBatchBuilder:
             included = self._release("address", included, selection, actor)
             content = address_file([rows[p.order_id, p.number] for p in included], media_type) if included else b""
         return PrintBatch(
-            content=content, media_type=media_type, parcels=_names(included), skipped=tuple(skipped), has_more=has_more
+            content=content,
+            media_type=media_type,
+            parcels=_names(included),
+            skipped=tuple(skipped),
+            has_more=has_more,
+            without_weight=_names([p for p in included if not rows[p.order_id, p.number].weight_g]),
         )
+
+    def label_defaults(self) -> LabelDefaults:
+        return LabelDefaults(self.settings, self.shop_weights)
 
     def return_label(self, order_id: str, number: int, *, actor: str) -> LabelFile:
         """Return the label of a return. Raises `CommandRefused` if it has none."""
@@ -229,6 +237,7 @@ class PrintBatchBuilder:
         entry = pick_list_entry(parcel.view, parcel.number, self.documents.key_store)
         if not parcel.view.fulfillments[parcel.number].is_numbered:  # a manual label has only a placeholder
             entry = entry._replace(tracking="")
+        read = parcel.view.process.shop.last_read
         return Slip(
             entry,
             barcode_number(next(event for event in parcel.events if event.stream == stream)),
@@ -236,6 +245,7 @@ class PrintBatchBuilder:
             [(decode_id(units.sku), lines[units.line].name, units.quantity) for units in missing if units.quantity],
             parcel.view.placed.language,
             parcel.view.placed.ordered_at or parcel.view.placed.placed_at,
+            is_link_emailed=not (read and read.shop_sends_emails),
         )
 
     def _select(self, selection: Selection, document: Document) -> tuple[list[_Parcel], list[SkippedParcel], bool]:

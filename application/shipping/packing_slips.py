@@ -40,6 +40,7 @@ class Slip(NamedTuple):
     backordered: Sequence[tuple[str, str, int]]  # SKU, name and quantity
     language: str
     ordered_at: datetime
+    is_link_emailed: bool = True  # a connected shop's own emails do not link to the customer's page
 
 
 def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:
@@ -86,7 +87,7 @@ def _render(slips: Sequence[Slip], settings: Settings, directory: Path | None) -
             shop=shop_name(settings),
             logo=bool(logo),
             return_days=settings.return_window_days,
-            has_page=bool(settings.customer_url),
+            has_page=bool(settings.customer_url) and slip.is_link_emailed,
         )
         sheets.append({**t.variables(), "slip": slip, "body": Markup(body)})  # noqa: S704 - the template escapes
     return TEMPLATES.get_template("packing_slips.html").render(sheets=sheets, logo=logo).encode()

@@ -61,6 +61,7 @@ class PickListPage(NamedTuple):
     total: int
     number: int
     pages: int
+    views: Mapping[str, OrderView]  # the parcels' orders, by encoded ID
 
 
 class _Keys(NamedTuple):
@@ -134,7 +135,7 @@ class PickListPages:
                 views |= {view.order_id: view for view in self._load(unread)}
         views = {view.order_id: view for view in self._query.products.named(list(views.values()))}
         parcels = [self._parcel(views[keys.order_id], keys.number, reveal=reveal) for keys in shown]
-        return PickListPage(parcels, len(matches), current, pages)
+        return PickListPage(parcels, len(matches), current, pages, views)
 
     def counts(self, *filters: PickListFilter) -> list[int]:
         """Return the number of parcels that match each filter."""

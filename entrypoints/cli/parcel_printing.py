@@ -159,6 +159,11 @@ def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False
     if batch.forms_left_out:
         left_out = ", ".join(batch.forms_left_out)
         cli.echo(f"the file lacks the paper customs forms of {left_out}; print them with `orderwright parcels forms`")
+    if batch.without_weight:
+        cli.echo(
+            f"warning: the file has no weight for {', '.join(batch.without_weight)}, because a product has none; "
+            "weigh each of these parcels, and enter its weight in the portal"
+        )
     if batch.has_more:
         cli.echo(
             "the pick list has more parcels than fit in one batch; to print the rest, print this file, and then run "

@@ -15,6 +15,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, report
 
 if TYPE_CHECKING:
+    from orderwright.application.commands.command import OrderCommand
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.shipping.batch_shipping import PlannedShipment
     from orderwright.application.shipping.pick_list import ParcelToPull, PickListEntry
@@ -179,7 +180,26 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         correct=correct,
         answered=confirm,
     )
-    return execute(cli, request)
+    return _hand_over(cli, request)
+
+
+def _hand_over(cli: Cli, request: "OrderCommand") -> int:
+    """Run a command that ships or hands out one parcel, and print what the customer must pay on delivery."""
+    from orderwright.application.engine.loaded_order import view_of
+    from orderwright.domain.id_encoding import encode_id
+    from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+
+    order_id = encode_id(request.order_id)
+    with cli.runtime() as runtime:
+        handler = runtime.handler(dry_run=cli.dry_run)
+        before = view_of(order_id, handler.store.read_orders([order_id]))
+        result = handler.execute(request, actor=cli.actor, key=cli.key, dry_run=cli.dry_run)
+    code = report(cli, request, result)
+    number = result.effect.parcel or 0
+    is_known = result.applied and number in before.fulfillments
+    if is_known and (payment := payment_on_delivery(before, number, result.effect.units)):
+        cli.echo(f"{request.order_id} parcel {number}: {payment.instruction}")
+    return code
 
 
 def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) -> int:
@@ -190,6 +210,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
     shipments = [Shipment(order_id=order_id, carrier=carrier) for order_id in dict.fromkeys(orders)]
     effects = []
     without_tracking = []
+    to_collect = []
     with cli.runtime() as runtime:
         shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=cli.actor, key=cli.key)
         if file is not None:
@@ -201,6 +222,8 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
             effects.append(result.effect)
             if plan.lacks_tracking:
                 without_tracking.append(plan.shipment.name)
+            if plan.payment and result.applied:
+                to_collect.append(f"{plan.shipment.name}: {plan.payment.instruction}")
             return result
 
         _warn_to_pull(cli, runtime.queries.pick_list.to_pull())
@@ -213,6 +236,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
             label=lambda plan: ": ".join(filter(None, (plan.location, plan.shipment.name))),
             rejected="skipped",
         )
+    cli.echo(*to_collect)
     if totals := describe_totals(effects):
         cli.echo(f"{'dry run: ' if cli.dry_run else ''}in total: {', '.join(totals)}")
     if without_tracking:
@@ -233,7 +257,7 @@ def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
     """Report that the customer collected a store pickup parcel. A worker then captures its payment."""
     from orderwright.application.shipping.commands import MarkCollected
 
-    return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel))
+    return _hand_over(cli, MarkCollected(checked_id(order_id), parcel=parcel))
 
 
 @command(app, "set-details", options=WRITE_OPTIONS)

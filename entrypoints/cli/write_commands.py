@@ -166,7 +166,8 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
 ) -> int:
     """Execute each row and return the exit code. A row with the status `too_late` counts as rejected.
 
-    A dry run prints the effect of every row. `rejected` is the summary's word for rejected rows.
+    A dry run prints the effect of every row. `summary` is a noun and a participle, such as "parcels shipped", and
+    `rejected` is its word for rejected rows.
     """
     applied = unchanged = messages = 0
     with progress(summary) as show:
@@ -192,7 +193,11 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     succeeded = applied + unchanged
     others = {"unchanged": unchanged, rejected: len(rows) - succeeded}
     details = "".join(f", {count} {name}" for name, count in others.items() if count)
-    cli.echo(f"{'dry run: ' if cli.dry_run else ''}{applied} of {len(rows)} {summary}{details}")
+    if cli.dry_run:
+        noun, _, participle = summary.rpartition(" ")
+        cli.echo(f"dry run: {applied} of {len(rows)} {noun} would be {participle}{details}")
+    else:
+        cli.echo(f"{applied} of {len(rows)} {summary}{details}")
     if succeeded == len(rows):
         return OK
     return PARTIAL if succeeded else REFUSED

@@ -110,6 +110,7 @@ class Dashboard:
         builder.form_action = builder.url(name, **values)
         context = RequestContext(request=builder.request, user=builder.user, runtime=self._runtime, caches=self._caches)
         builder.sends_email = context.sends_email
+        builder.has_manual_labels = context.has_manual_labels
         result = _call_view(route, context, values)
         if isinstance(result, Page):
             data = {**result.data, "unknown_sku": partial(products.unknown_sku, context)}

@@ -12,13 +12,16 @@ from dataclasses import replace
 from typing import Any
 
 from orderwright.application.commands.result import Status
+from orderwright.application.shipping.address_export import label_data
 from orderwright.application.shipping.batch_shipping import BatchShipper, PlannedShipment, Shipment, describe_totals
 from orderwright.application.shipping.batch_types import check_batch_size, parse_parcel
 from orderwright.application.shipping.pick_list import PickListEntry
 from orderwright.application.shipping.pick_list_pages import PAGE_SIZE, SORT_KEYS, PickListFilter, PickListPage
+from orderwright.application.shipping.shipment_csv import parcel_reference
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.fulfillment import Document
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import Service
 from orderwright.domain.text import Text, join
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
@@ -70,7 +73,7 @@ def index(context: RequestContext) -> Page:
         "warehouse": params.get("warehouse"),
         "warehouses": [configured.id for configured in runtime.settings.warehouses],
         "shows_texts": shows_texts(context),
-        "has_manual_labels": runtime.settings.carrier_service == "manual",
+        "without_weight": _without_weight(context, page),
         "now": runtime.queries.now(),
     }
     return Page("warehouse.html", data)
@@ -140,6 +143,19 @@ def parcel_row(parcel: PickListEntry) -> dict[str, Any]:
     """Return a parcel's template data."""
     names = ("number", "sku", "name", "quantity")
     return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
+
+
+def _without_weight(context: RequestContext, page: PickListPage) -> list[str]:
+    """Return the references of the page's parcels whose exported address has no weight."""
+    if not context.has_manual_labels:
+        return []
+    defaults = context.print_batches().label_defaults()
+    entries = [parcel.entry for parcel in page.parcels if not parcel.entry.pickup]
+    return [
+        parcel_reference(entry.order_id, entry.parcel)
+        for entry in entries
+        if not label_data(page.views[encode_id(entry.order_id)], entry.parcel, defaults).weight_g
+    ]
 
 
 def _filter(context: RequestContext) -> PickListFilter:

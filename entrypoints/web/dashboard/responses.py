@@ -55,6 +55,7 @@ class ResponseBuilder:
     user: CurrentUser | None = None
     form_action: str = ""
     sends_email: bool = True
+    has_manual_labels: bool = False
 
     def can_access(self, route: str) -> bool:
         """Return whether the user's role permits this route."""
@@ -87,6 +88,7 @@ class ResponseBuilder:
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
             "form_action": self.form_action,
             "sends_email": self.sends_email,
+            "has_manual_labels": self.has_manual_labels,
             "args": self.request.args,
             "submitted": {},
             "errors": {},

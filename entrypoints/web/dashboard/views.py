@@ -47,6 +47,11 @@ class RequestContext:
         """Whether the shop sends emails to its customers."""
         return self.runtime.settings.mail_service != "none"
 
+    @property
+    def has_manual_labels(self) -> bool:
+        """Whether staff buy the labels in a carrier's portal."""
+        return self.runtime.settings.carrier_service == "manual"
+
     def has_role(self, role: Role) -> bool:
         """Return whether the user's role includes `role`."""
         return self.user.role.includes(role)

@@ -123,7 +123,10 @@ def test_a_file_ships_the_unambiguous_rows_and_names_the_reason_for_each_other(s
     code, output = run("--file", str(file), "--dry-run")
     lines = output.splitlines()
     assert [(row, line) for row, line in zip(rows, lines, strict=False) if row[2] not in line] == []
-    assert lines[-2:] == ["dry run: 2 of 14 parcels shipped, 12 skipped", "dry run: in total: capture EUR 89.98"]
+    assert lines[-2:] == [
+        "dry run: 2 of 14 parcels would be shipped, 12 skipped",
+        "dry run: in total: capture EUR 89.98",
+    ]
     assert (code, shipped()) == (4, ["split"])
 
     code, output = run("--file", str(file), "--key", "monday")

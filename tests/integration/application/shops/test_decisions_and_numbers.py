@@ -137,6 +137,14 @@ def test_emails_name_the_order_by_the_shops_number(connect_in_memory):
     assert {facts["order_number"] for _, facts in shop.memory.emails()} == {"LG-2432"}
 
 
+@pytest.mark.parametrize(("emails", "advice"), [("shop", "contact us with your order"), ("orderwright", "the link in")])
+def test_a_slip_mentions_the_link_in_our_emails_only_if_the_customer_gets_one(connect, emails, advice):
+    page = {"customer_url": "https://orders.shop.example", "customer_link_keys": "k" * 32}
+    shop = connect(settings=STAFF | page, emails=emails)
+    order = shop.order()
+    assert advice in browser(shop).page(f"/slip/1/{order}").text
+
+
 def test_staff_finish_each_kind_of_return_with_one_form(connect):
     shop = connect(settings=STAFF, start=False, include_unpaid=True, publish_stock=True)
     older = shop.fake.checkout({"CUP": 2})

@@ -66,3 +66,12 @@ def test_every_page_of_a_parcel_says_what_to_collect(admin, database):
         {"kind": "collect", "amount": {"amount": 4499, "currency": "EUR"}, "reason": ""},
         {"kind": "unpaid", "amount": None, "reason": ""},
     ]
+
+
+def test_the_commands_that_hand_over_a_parcel_say_what_to_collect(dashboard, database):
+    def run(line):
+        return CliRunner().invoke(app, ["parcels", *line.split()], env={"DATABASE_URL": database}).stderr
+
+    assert "sent parcel 1: Collect EUR 44.99" in run("shipped sent transfer --dry-run")
+    assert "pickup parcel 1: Collect EUR 44.99" in run("collected pickup")
+    assert "sent parcel 1: Collect EUR 14.99" in run("shipped sent --line 1:3")
