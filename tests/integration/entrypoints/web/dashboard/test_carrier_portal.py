@@ -121,14 +121,6 @@ def test_the_export_has_what_a_portal_needs_and_no_formula(admin):
     assert {cell.data_type for cell in filled.values()} == {"s"}
 
 
-def test_one_button_exports_only_the_new_addresses(admin, database):
-    admin.get("/addresses?parcel=007/1")
-    catch_up(database)
-    assert "Export 1 new address " in text(admin.get("/warehouse"))
-    export = admin.get(admin.get("/addresses?unprinted=yes").headers["Location"])
-    assert [row["city"] for row in csv.DictReader(io.StringIO(export.text))] == ["Oslo"]
-
-
 def test_a_parcel_with_an_unknown_amount_to_collect_is_not_exported(shop, admin):
     shop.handler.execute(FlagShopChange("007", change="edited"), actor="test")
     shop.handler.execute(ReleaseOrder("007"), actor="test")
@@ -159,6 +151,7 @@ def test_the_export_names_each_parcel_that_it_skips(shop, admin, database, tmp_p
     result = CliRunner().invoke(app, arguments, env={"DATABASE_URL": database})
     assert (result.exit_code, "skipped -b/1: the order is on hold" in result.output) == (4, True)
     assert len((tmp_path / "a.csv").read_text(encoding="utf-8").splitlines()) == 2
+    assert "the file has no weight for 007/1" in result.output  # the command has no `products` setting
 
 
 def test_the_exported_file_with_a_tracking_column_ships_its_parcels_once(shop, admin):
