@@ -185,14 +185,12 @@ def shipped(  # noqa: PLR0913 - one parameter per option
 
 def _hand_over(cli: Cli, request: "OrderCommand") -> int:
     """Run a command that ships or hands out one parcel, and print what the customer must pay on delivery."""
-    from orderwright.application.engine.loaded_order import view_of
     from orderwright.domain.id_encoding import encode_id
     from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 
-    order_id = encode_id(request.order_id)
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
-        before = view_of(order_id, handler.store.read_orders([order_id]))
+        before = handler.load_order(encode_id(request.order_id)).view
         result = handler.execute(request, actor=cli.actor, key=cli.key, dry_run=cli.dry_run)
     code = report(cli, request, result)
     number = result.effect.parcel or 0

@@ -130,7 +130,7 @@ def test_a_file_ships_the_unambiguous_rows_and_names_the_reason_for_each_other(s
     assert (code, shipped()) == (4, ["split"])
 
     code, output = run("--file", str(file), "--key", "monday")
-    assert output.splitlines() == [line.removeprefix("dry run: ") for line in lines[2:]]
+    assert output.splitlines() == [line.removeprefix("dry run: ").replace("would be ", "") for line in lines[2:]]
     assert (code, shipped(), label(shop, "own")) == (4, ["own", "label", "split"], "1Z 999")
     assert "TrackingNamed" not in shop.event_types("label")
     assert "0 of 14 parcels shipped, 2 unchanged, 12 skipped" in run("--file", str(file), "--key", "monday")[1]
