@@ -79,7 +79,6 @@ def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, sim
             return [name for name, order in shown.items() for item in order["attention"] if "conflict" in item["item"]]
 
         run(new, "migrate up")
-        run(new, "shops sync main")
         assert conflicts() == []
         sync = GUIDE.span("shops sync").replace("NAME", "main").replace("DATE", f"{datetime.now(UTC):%F}")
         for _ in range(2):
