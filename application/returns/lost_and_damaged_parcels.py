@@ -11,9 +11,9 @@ from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.core.context import Changes, on_box, on_returns
-from orderwright.domain.process.returns import eligibility, restocking
+from orderwright.domain.process.returns import eligibility, restocking, uncollected_cash
 from orderwright.domain.process.shipping.goods_checks import added_units
-from orderwright.domain.returns import ParcelProblem
+from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.domain.values import by_line
 
 
@@ -106,6 +106,12 @@ class ResolveParcel(SettlingCommand):
             at=context.now,
         )
         return changes + restocking.receive(Transition.of(view, changes).after, receipt, context)
+
+    def notice(self, after: OrderView) -> str:
+        is_unpaid = any(self.parcel in {None, number} for number in uncollected_cash.by_parcel(after))
+        if is_unpaid and self.resolution is Resolution.REFUND:
+            return "the parcel collected no cash on delivery, so the refund covers only what was paid in advance"
+        return ""
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         claim = earlier.find(returns.ClaimOpened)[0]

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.shipping.commands import MarkReadyForPickup
+from orderwright.application.shipping.commands import MarkReadyForPickup, ShipParcel
 from orderwright.domain.order.events import Service, SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.registry import app
@@ -75,3 +75,11 @@ def test_the_commands_that_hand_over_a_parcel_say_what_to_collect(dashboard, dat
     assert "sent parcel 1: Collect EUR 44.99" in run("shipped sent transfer --dry-run")
     assert "pickup parcel 1: Collect EUR 44.99" in run("collected pickup")
     assert "sent parcel 1: Collect EUR 14.99" in run("shipped sent --line 1:3")
+
+
+def test_the_review_of_a_refused_parcels_refund_names_no_amount_to_pay(shop, admin):
+    shop.handler.execute(ShipParcel("sent"), actor="test")
+    drive(shop, lambda: shop.view("sent").payment.captured, wake_ready_jobs=True)
+    review = admin.review("/resolve-parcel/1/sent", "/resolve-parcel/", problem="returned", resolution="refund")
+    assert "the refund covers only what was paid in advance" in review.text
+    assert "44.99" not in review.text
