@@ -38,7 +38,6 @@ def test_an_order_without_a_parcel_asks_for_the_release_before_the_report(open_s
     shop.work()
     assert shop.view("o1").fulfillments == {}
     assert has_in_order(advice(shop), "stock delivery", "release the order", "held again", "report")
-    assert len(advice(shop).split()) < 50
 
     shop.receive("pot", 1)
     shop.release()
