@@ -32,6 +32,7 @@ STORED_FORMATS = {
     7: "ca40add4",
     14: "a7be917a",
     18: "6a25d5f1",
+    21: "3dc026ed",
 }
 """A commit that writes each released format in `formats.md`."""
 
