@@ -4,7 +4,7 @@ For a failed job, this module simulates the retry on an in-memory copy of the or
 the idempotency key that the worker would send to the external service. The preview also says whether the worker would
 first ask the service for the result of the previous attempt.
 
-For a rejected message, the preview says whether the message would now pass validation.
+For a rejected message, the preview says whether its consumer would now accept it.
 """
 
 from dataclasses import dataclass

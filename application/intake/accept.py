@@ -115,6 +115,19 @@ class Intake:
             self._remove_unused_keys(batch, outcomes)
         return outcomes
 
+    def preview(self, order: OrderSubmission) -> Outcome:
+        """Return the outcome that `accept` would give the order now, without storing anything."""
+        try:
+            [order] = self._with_stored_ids([order])
+            self._validate_payment(order)
+            recipes = self._store.bundles.recipes({id_encoding.encode_id(line.sku) for line in order.lines})
+            placed = self._event(order, self._store.now(), None, recipes)
+            if not self._exists(order):
+                return Accepted(order_id=order.order_id)
+            return self._outcome(order, placed, self._load_orders([placed.order_id])[placed.order_id], {})
+        except (CommandRefused, Poison) as error:
+            return _rejection_from_error(order, error)
+
     def _accept_pairs(self, pairs: Sequence[tuple[OrderSubmission, object]]) -> list[Outcome]:
         return self.accept([order for order, _ in pairs], [traceparent for _, traceparent in pairs])
 

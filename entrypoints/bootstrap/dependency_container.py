@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.concurrency.once import once
@@ -147,7 +148,10 @@ class Runtime:
     @once
     def dead_letter_manager(self) -> "DeadLetterManager":
         """Return the dead-letter manager."""
-        return dead_letter_manager(self.settings, self.storage, self.messaging, self._exit_stack)
+        from orderwright.entrypoints.bootstrap.order_intake import preview_order
+
+        preview = partial(preview_order, self)
+        return dead_letter_manager(self.settings, self.storage, self.messaging, preview, self._exit_stack)
 
     @once
     def web_users(self) -> "WebUsers":

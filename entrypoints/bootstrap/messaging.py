@@ -1,8 +1,9 @@
 """Build the message broker connection, the publisher that notifies workers of jobs, and the dead-letter manager."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
@@ -17,8 +18,12 @@ from orderwright.infrastructure.messaging.wakeups import QUEUES, WakeUps, valida
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.application.intake.outcomes import Outcome
+    from orderwright.application.submission import OrderSubmission
     from orderwright.infrastructure.messaging.broker import Broker
     from orderwright.infrastructure.messaging.publisher import KombuPublisher
+
+PreviewOrder = Callable[["OrderSubmission"], "Outcome"]
 
 POLL_INTERVAL_S = 5.0  # our publishers send a notification with each PGMQ message, so polling can be infrequent
 
@@ -79,7 +84,7 @@ class Messaging(DatabaseBackedFactory):
 
 
 def dead_letter_manager(
-    settings: Settings, storage: Storage, messaging: Messaging, exit_stack: ExitStack
+    settings: Settings, storage: Storage, messaging: Messaging, preview: PreviewOrder, exit_stack: ExitStack
 ) -> "DeadLetterManager":
     """Create the manager. It connects to the broker only when it publishes."""
     from orderwright.application.dead_letters import DeadLetterManager
@@ -98,13 +103,13 @@ def dead_letter_manager(
         send_wakeups=send_wakeups,
         policy=policy(settings),
         warehouses=warehouses(settings),
-        messages=MessageRetrier(queues=frozenset(QUEUES), validator=validate_message),
+        messages=MessageRetrier(queues=frozenset(QUEUES), validator=partial(validate_message, preview=preview)),
         encrypt_note=storage.unchecked_key_store().encrypt_note,
         resend_webhooks=lambda ids: storage.store().outgoing_webhooks.resend(ids, "dlq retry"),
     )
 
 
-def validate_message(inbound: Inbound) -> str:
+def validate_message(inbound: Inbound, preview: PreviewOrder) -> str:
     """Validate a message as its queue's consumer does, and describe what the consumer would do with it.
 
     Raises `CommandRefused` if the message is invalid.
@@ -118,4 +123,4 @@ def validate_message(inbound: Inbound) -> str:
         return validate_wakeups(inbound.body)
     from orderwright.workers.intake.consumer import validate_orders
 
-    return validate_orders(inbound)
+    return validate_orders(inbound, preview)

@@ -236,13 +236,14 @@ class IntakeConsumer:
             inbound.release()
 
 
-def validate_orders(inbound: Inbound) -> str:
-    """Describe what the consumer would do with a message. Raises `CommandRefused` if an order is invalid."""
+def validate_orders(inbound: Inbound, preview: Callable[[OrderSubmission], Outcome]) -> str:
+    """Describe what the consumer would do with a message. Raises `CommandRefused` if it would reject an order."""
     message = parse_message(inbound)
-    refusals = [part for part in message.parts if isinstance(part, Refusal)]
-    if refusals:
-        problems = "; ".join(refusal.reason for refusal in refusals)
-        raise CommandRefused(f"{len(refusals)} of {len(message.parts)} orders are invalid: {problems[:500]}")
+    outcomes = [_refused(part) if isinstance(part, Refusal) else preview(part) for part in message.parts]
+    reasons = [_reason(outcome) for outcome in outcomes if isinstance(outcome, Refused)]
+    if reasons:
+        problems = "; ".join(reasons)
+        raise CommandRefused(f"{len(reasons)} of {len(message.parts)} orders are invalid: {problems[:500]}")
     ids = ", ".join(order.order_id for order in message.orders()[:3])
     more = f" and {len(message.parts) - 3} more" if len(message.parts) > 3 else ""
     return f"would be accepted: {ids}{more} (existing orders are not changed)"
@@ -302,14 +303,21 @@ def _parse_document(document: bytes) -> OrderSubmission | Refusal:
 def redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:
     """Map rejected documents to their reasons, masking the digits of those that contain card data.
 
-    If one document contains card data, scan the others too, because an unparsable line may also contain some.
+    If one document contains card data, scan the others too, because an unparsable line may also contain some. The
+    reason for any other document names its order, because operators cannot search the encrypted body.
     """
     with_card = {document for document, outcome in refused if _has_card(outcome)}
     if with_card:
         with_card |= {document for document, _ in refused if contains_card_number(document.decode(errors="replace"))}
-    return {
-        mask_digits(document) if document in with_card else document: _reason(outcome) for document, outcome in refused
-    }
+    reasons = {}
+    for document, outcome in refused:
+        if document in with_card:
+            reasons[mask_digits(document)] = _reason(outcome)
+        elif outcome.order_id:
+            reasons[document] = f'{_reason(outcome)} (order "{outcome.order_id}")'
+        else:
+            reasons[document] = _reason(outcome)
+    return reasons
 
 
 def _has_card(refused: Refused) -> bool:

@@ -12,6 +12,7 @@ import psycopg
 import pytest
 from typer.testing import CliRunner, Result
 
+from orderwright import OrderProducer
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.entrypoints.cli.dlq_actions import parse_rate
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -70,6 +71,14 @@ def test_list_shows_origin_and_escaped_reason_but_no_body(dlq: DlqCli) -> None:
     assert "secret" not in json.dumps(dlq.data("list"))
 
 
+def test_doctor_counts_the_dead_letters(dlq: DlqCli) -> None:
+    dlq.add_message()
+    result = CliRunner().invoke(app, ["doctor", "--json"], env={"DATABASE_URL": dlq.dsn})
+    [finding] = [entry for entry in json.loads(result.stdout) if entry["check"] == "dead letters"]
+    assert (finding["state"], finding["why"]) == ("warn", "1")
+    assert finding["fix"] == "review the dead letters with `orderwright dlq list`"
+
+
 def test_list_is_paginated_and_groups_count_by_cause(dlq: DlqCli) -> None:
     with psycopg.connect(dlq.dsn) as connection:
         connection.execute(
@@ -117,6 +126,24 @@ def test_show_includes_retry_preview_and_advice(dlq: DlqCli) -> None:
     assert "\x1b" not in result.stdout
     assert dlq.data("show", str(dead_letter_id))["retry_would"]["would_run"] is False
     assert dlq.call("show", "99").exit_code == 3
+
+
+def test_the_preview_rejects_an_order_whose_id_has_other_content(dlq: DlqCli) -> None:
+    with OrderProducer.connect(dlq.dsn) as producer:
+        producer.submit(order_line(1))
+    for body in (order_line(1, note="changed"), order_line(1), order_line(2)):
+        dlq.add_message(body)
+    conflict, duplicate, new = (dlq.data("show", number)["retry_would"] for number in "123")
+    assert (conflict["would_run"], duplicate["would_run"], new["would_run"]) == (False, True, True)
+    assert "already exists with different content" in conflict["outlook"]
+    with psycopg.connect(dlq.dsn) as connection:
+        assert connection.execute("SELECT count(*) FROM events").fetchone() == (1,)
+
+
+def test_the_preview_rejects_an_order_that_the_payment_provider_cannot_charge(dlq: DlqCli, monkeypatch) -> None:
+    monkeypatch.setenv("ORDERWRIGHT_PAYMENT_SERVICE", "none")
+    dlq.add_message(order_line(1))
+    assert dlq.data("show", "1")["retry_would"]["would_run"] is False
 
 
 def test_edited_message_is_retried_and_recorded_in_history(dlq: DlqCli) -> None:
