@@ -175,19 +175,22 @@ class AttentionQuery:
             advice = f"Check {service}; the breaker closes automatically when it recovers."
             if breaker.forced:
                 advice = "Return the breaker to automatic control."
-                action = Action(ActionName.END_BREAKER_OVERRIDE, service=name)
+                actions = [Action(ActionName.END_BREAKER_OVERRIDE, service=name)]
             elif prefix == "shop":
-                action = Action(ActionName.CHECK_SHOP, service=subject)
+                actions = [Action(ActionName.CHECK_SHOP, service=subject)]
             else:
-                action = Action(ActionName.SHOW_BREAKER, service=name)
+                actions = [Action(ActionName.SHOW_BREAKER, service=name)]
+                if order_id := self.breakers.last_failed_order(name):  # only an order can decrypt the error's message
+                    advice += f" The order {decode_id(order_id)} shows the full error."
+                    actions.append(Action(ActionName.SHOW_ORDER, order_id))
             state = _describe(breaker, operator)
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,
                 problem=Text(f"The {name} breaker is ", state),
                 action=advice,
-                actions=(action,),
-                command=action.command,
+                actions=tuple(actions),
+                command=actions[0].command,
                 since=breaker.since,
                 detail=state,
             )
@@ -203,7 +206,8 @@ def _describe(breaker: BreakerView, operator: str) -> str:
     since = Text(" since ", breaker.since) if breaker.since else ""
     until = Text(" until ", breaker.forced_until) if breaker.forced_until else ""
     by = f" by {operator}" if operator else ""
-    waiting = "" if breaker.dependency.startswith("shop:") else f"; {breaker.waiting} jobs waiting"  # a shop has none
+    jobs = format_count(breaker.waiting, "job")
+    waiting = "" if breaker.dependency.startswith("shop:") else f"; {jobs} waiting"  # a shop has none
     return Text(state, since, until, f"{by}: {breaker.why}{waiting}")
 
 

@@ -123,7 +123,7 @@ class CallWindow:
         ):
             return None
         since = min(self._first_failure_by_order.values())
-        why = f"all calls have failed for {since_success_s:.0f} s"
+        why = f"{self._consecutive_failures} calls in a row failed"  # the last success can be long before the outage
         return TripReason(reason=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
 
     def _trip_reason(self, why: str, rate: float) -> TripReason:

@@ -83,6 +83,11 @@ class BreakerControl:
         outages = self.store.outages(now - REPORT_OUTAGE_AFTER)
         return {name: outages[name] for name in sorted(outages.keys() - reported)}
 
+    def last_failed_order(self, dependency: str) -> str | None:
+        """Return the encoded ID of the order whose trial call failed last, unless a call has succeeded since."""
+        breaker = self.store.read()[1].get(dependency, Breaker(dependency=dependency))
+        return next((order.order_id for order in reversed(breaker.failing) if not order.passed), None)
+
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
         """Return the recorded state transitions, newest first."""
         if dependency:

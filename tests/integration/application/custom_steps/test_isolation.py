@@ -158,6 +158,16 @@ def test_a_failing_service_opens_only_its_own_breaker(site):
     site.await_delivery(stuck)
 
 
+def test_the_item_of_an_open_breaker_leads_to_the_error_of_a_bug(site):
+    site.start(breaker_minimum_calls=4, breaker_open_s=0.6)
+    stuck = site.submit("stuck", "erp", "fails", count=6)
+    items = lambda: site.runtime.queries.attention.page().items  # noqa: E731 - a small callback
+    await_that(lambda: [len(item.actions) for item in items()] == [2])
+    [item] = items()
+    assert item.actions[1].order_id in stuck
+    assert "unknown cost center" in cli(*item.actions[1].command.split()[1:])
+
+
 def test_an_operator_can_open_the_breaker_of_a_step_that_was_never_called(site):
     site.start()
     cli("breakers", "open", "step:erp", "--reason", "maintenance")
