@@ -28,11 +28,12 @@ sudo systemctl enable --now orderwright pg_receivewal@{cluster} pg_basebackup@{c
 sudo systemctl start pg_basebackup@{cluster}
 sudo -u orderwright orderwright users add NAME --role administer
 sudo -u orderwright orderwright doctor"""
+OWN_SERVICE = "your own, as a URL or package.module:name"
 DESCRIPTIONS = {
-    "payment_service": "payment provider: stripe, none (your shop takes every payment), or your own service's URL",
-    "carrier_service": "label provider: easypost, manual, or your own service's URL",
-    "warehouse_service": "who ships the parcels: manual (your staff), or your warehouse service's URL",
-    "risk_service": "fraud check besides the payment provider's: none, rules, or your own service's URL",
+    "payment_service": f"payment provider: stripe, none (your shop takes every payment), or {OWN_SERVICE}",
+    "carrier_service": f"label provider: easypost, manual, or {OWN_SERVICE}",
+    "warehouse_service": f"who ships the parcels: manual (your staff), or {OWN_SERVICE}",
+    "risk_service": f"fraud check besides the payment provider's: none, rules, or {OWN_SERVICE}",
     "mail_service": "mail server, without the password: smtps://USER@HOST, smtp://USER@HOST:587, or none",
     "mail_from": "sender of emails, such as Shop <orders@shop.example>",
     "alert_mail": "email address that receives alerts",

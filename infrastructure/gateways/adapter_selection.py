@@ -218,7 +218,8 @@ def require_payment_sync(provider: ProviderDescription, gateway: object, setting
         return
     if not hasattr(gateway, "read_payment"):
         raise Misconfigured(
-            f"{provider.name} declares checkout tokens or a listing, so its adapter needs `read_payment`"
+            f"{provider.name} declares checkout tokens or a listing, so its adapter needs `read_payment`: implement "
+            "`PaymentReader` (docs/how-to/custom-integrations.md)"
         )
     if not (settings.sync_payments or provider.payments.reports_state):
         raise Misconfigured(SYNC_REQUIRED)
