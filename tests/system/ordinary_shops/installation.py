@@ -13,7 +13,8 @@ circuit breakers. They run in the test's thread, and only during `work`, which `
 
 import json
 import shlex
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from datetime import datetime, time, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,12 +28,13 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.workers.step_worker.mailbox import WakeUp
+from orderwright.workers.step_worker.process import WorkerProcess
 from tests.kit.web.browser import Browser
 from tests.kit.web.users import PASSWORD, add_users
 from tests.system.ordinary_shops.clock import Clock
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from orderwright.workers.step_worker.worker import StepWorker
 
 SINGLE_THREAD_SETTINGS = {"call_threads": 0, "lease_s": 86_400}
 """The worker makes its calls in the test's thread, and the clock extends its lease."""
@@ -54,6 +56,8 @@ class Installation:
         self.attention: dict[tuple[str | None, str], AttentionItem] = {}
         self._processes = stack.enter_context(ExitStack())
         self._is_running = False
+        self._should_kill: Callable[[], bool] | None = None
+        self._projections_may_stop = False
 
     def init(self, flags: str, **environment: str) -> None:
         """Run `orderwright init`, and add one dashboard user per role. `environment` holds settings by name."""
@@ -66,16 +70,16 @@ class Installation:
         with Path("orderwright.toml").open("a", encoding="utf-8") as file:
             file.write(f"{toml}\n")
 
-    def start(self) -> None:
+    def start(self, *, workers: int = 1) -> None:
         """Start the background roles, or restart them with the current settings file."""
         self._processes.close()
         self.runtime = self._processes.enter_context(Runtime(load(SINGLE_THREAD_SETTINGS)[0]))
         self._store = self.runtime.storage.store()
-        process = processes.step_worker(self.runtime)
-        self._worker = process.worker
+        self.workers: list[StepWorker] = []
+        process = self.start_worker(self.runtime)
+        for _ in range(workers - 1):
+            self.start_worker()
         self._inbox = process.inbox or self.runtime.webhooks.processor(self.runtime.messaging.wakeup_sender())
-        self._processes.callback(self._worker.calls.close)
-        self._processes.callback(self._worker.lease.release)
         projections = self.runtime.storage.projections()
         projections.install()
         self._projector = projections.projector_without_leases()
@@ -83,6 +87,26 @@ class Installation:
         self._dashboard = Dashboard(self.runtime)
         self._is_running = True
         self.work()
+
+    def start_worker(self, runtime: Runtime | None = None) -> WorkerProcess:
+        """Add a worker. By default it has its own connections and caches, like a separate process."""
+        runtime = runtime or self._processes.enter_context(Runtime(load(SINGLE_THREAD_SETTINGS)[0]))
+        process = processes.step_worker(runtime)
+        self.workers.append(process.worker)
+        self._processes.callback(process.worker.calls.close)
+        self._processes.callback(process.worker.lease.release)
+        return process
+
+    def kill_worker_when(self, condition: Callable[[], bool]) -> None:
+        """Kill the worker whose iteration makes the condition true. It loses the responses that it has not stored."""
+        self._should_kill = condition
+
+    @contextmanager
+    def tolerating_stopped_projections(self) -> Iterator[None]:
+        """Let a projection stop without failing the test, as between a switch and the projector's restart."""
+        self._projections_may_stop = True
+        yield
+        self._projections_may_stop = False
 
     # --- people ---
 
@@ -143,17 +167,27 @@ class Installation:
         return self._inbox.process_batch() > 0
 
     def _run_jobs(self) -> bool:
-        """Do the relay's work, and run one iteration of the worker. An open circuit breaker can leave due jobs."""
+        """Do the relay's work, and run one iteration of each worker. An open circuit breaker can leave due jobs."""
+        self._store.requeue_orphans()
         now = self._store.now()
         due = sorted({job.key.order_id for job in self._store.runs() if job.state != "dead" and job.due_at <= now})
-        if due:
-            self._worker.mailbox.put(WakeUp(due, lambda: None))
-        batches = self._worker.counters.batches
-        self._worker._apply_settings()
-        self._worker.loop.run_once()
-        return self._worker.counters.batches > batches or len(self._worker.loop.in_flight) > 0
+        shares = [(worker, due[index :: len(self.workers)]) for index, worker in enumerate(self.workers)]
+        has_worked = [self._run_worker(worker, order_ids) for worker, order_ids in shares]
+        return any(has_worked)
+
+    def _run_worker(self, worker: "StepWorker", order_ids: list[str]) -> bool:
+        if order_ids:
+            worker.mailbox.put(WakeUp(order_ids, lambda: None))
+        batches = worker.counters.batches
+        worker._apply_settings()
+        worker.loop.run_once()
+        if self._should_kill and self._should_kill():
+            self._should_kill = None
+            self.workers.remove(worker)
+            worker.lease._registry.abandon(worker.lease.current)  # closes the connection that shows it is alive
+        return worker.counters.batches > batches or len(worker.loop.in_flight) > 0
 
     def _project(self) -> bool:
         result = self._projector.advance()
-        assert not result.stopped, result.stopped
+        assert self._projections_may_stop or not result.stopped, result.stopped
         return bool(result.more or result.held_back)
