@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from functools import partial
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.concurrency.once import once
@@ -26,7 +25,9 @@ if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.feed.checkpoint_moves import CheckpointMover
+    from orderwright.application.intake.outcomes import Outcome
     from orderwright.application.ports.shop_store import ShopStore
+    from orderwright.application.submission import OrderSubmission
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
 
@@ -148,10 +149,20 @@ class Runtime:
     @once
     def dead_letter_manager(self) -> "DeadLetterManager":
         """Return the dead-letter manager."""
-        from orderwright.entrypoints.bootstrap.order_intake import preview_order
+        return dead_letter_manager(self.settings, self.storage, self.messaging, self._preview_order, self._exit_stack)
 
-        preview = partial(preview_order, self)
-        return dead_letter_manager(self.settings, self.storage, self.messaging, preview, self._exit_stack)
+    def _preview_order(self, order: "OrderSubmission") -> "Outcome":
+        """Return the outcome that the intake would give the order. This needs no broker and stores nothing."""
+        from orderwright.application.intake.accept import Intake
+
+        return Intake(
+            self.storage.store(),
+            lambda _steps: None,
+            self.policy(),
+            key_store=self.storage.unchecked_key_store(),
+            check_payable=self.gateway.validate_payment,
+            zone=self.settings.zone,
+        ).preview(order)
 
     @once
     def web_users(self) -> "WebUsers":

@@ -5,8 +5,6 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import skip_paused
 from orderwright.application.intake.accept import Intake
-from orderwright.application.intake.outcomes import Outcome
-from orderwright.application.submission import OrderSubmission
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 
@@ -38,15 +36,3 @@ def intake(
         trace=runtime.monitoring.submission_tracer(),
         follow_up=follow_up,
     )
-
-
-def preview_order(runtime: "Runtime", order: OrderSubmission) -> Outcome:
-    """Return the outcome that the intake would give the order. This needs no broker and stores nothing."""
-    return Intake(
-        runtime.storage.store(),
-        lambda _steps: None,
-        runtime.policy(),
-        key_store=runtime.storage.unchecked_key_store(),
-        check_payable=runtime.gateway.validate_payment,
-        zone=runtime.settings.zone,
-    ).preview(order)

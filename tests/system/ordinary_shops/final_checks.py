@@ -41,7 +41,7 @@ def check_stock(shop: Installation, shelf: Mapping[str, int]) -> None:
 
 def check_attention(shop: Installation, expected: Sequence[tuple[str, str]]) -> None:
     """Compare every item that the list has shown, as (order ID or else key, kind). None may still be open."""
-    seen = [(item.order_id or item.key, item.kind.value) for item in shop.attention.values()]
+    seen = [(order_id or key, item.kind.value) for (order_id, key), item in shop.attention.items()]
     assert seen == list(expected), [item.problem for item in shop.attention.values()]
     assert shop.open_items() == []
 

@@ -23,6 +23,7 @@ from typer.testing import CliRunner
 
 from orderwright.application.attention.queries import AttentionItem
 from orderwright.application.settings.loader import load
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
@@ -160,7 +161,8 @@ class Installation:
         else:
             raise AssertionError(f"the roles never come to rest: {self._store.runs()}")
         for item in self.open_items():
-            self.attention.setdefault((item.order_id, item.key), item)
+            order_id = None if item.kind is Kind.BREAKER else item.order_id  # an outage can name any waiting order
+            self.attention.setdefault((order_id, item.key), item)
 
     def _process_webhooks(self) -> bool:
         self._inbox._poll_provider()

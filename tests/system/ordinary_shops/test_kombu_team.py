@@ -33,7 +33,9 @@ RECEIVED = """SELECT (SELECT count(*) FROM events WHERE type = 'OrderPlaced'),
     (SELECT count(*) FROM dead_letters WHERE kind = 'message' AND original_of IS NULL)"""
 
 
-def test_a_week(shop: Installation, team: "Team", teampay: TeamPay) -> None:
+def test_a_week_with_a_producer_separate_workers_and_custom_code(
+    shop: Installation, team: "Team", teampay: TeamPay
+) -> None:
     # Before the week, the team sets up, checks its adapter, and then clears the check's payments at TeamPay.
     shop.init(
         f"--payment-service {CODE}:PROVIDER --carrier-service manual --warehouse-service manual"
@@ -153,7 +155,7 @@ def test_a_week(shop: Installation, team: "Team", teampay: TeamPay) -> None:
             ("dead-letter-1", "dead_letter"),  # the truncated message
             ("dead-letter-2", "dead_letter"),  # the wrong total
             ("T-9", "hold"),  # the declined card
-            ("T-10", "breaker"),  # the step's bug, while it could be an outage
+            ("step:engraving", "breaker"),  # the step's bug, while it could be an outage
             ("T-10", "dead_letter"),  # the same bug, once other engravings had worked
             ("payment", "breaker"),  # TeamPay's outage, which ended by itself
         ],
