@@ -193,7 +193,8 @@ class MessageRetrier:
     """
 
     queues: Collection[str]
-    validator: Validator
+    validator: Validator  # checks only the message itself
+    previewer: Validator  # also checks it against the stored orders and the settings
 
     def to_outbound(self, record: DeadLetterRecord) -> Outbound:
         """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
@@ -223,8 +224,15 @@ class MessageRetrier:
             reply_to=_header(record, "reply-to"),
         )
 
-    def validate(self, record: DeadLetterRecord) -> str:
-        """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it."""
+    def validate(self, record: DeadLetterRecord) -> None:
+        """Raise `CommandRefused` if the message is not valid for its queue."""
+        self._check(record, self.validator)
+
+    def preview(self, record: DeadLetterRecord) -> str:
+        """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it now."""
+        return self._check(record, self.previewer)
+
+    def _check(self, record: DeadLetterRecord, validator: Validator) -> str:
         message = self.to_outbound(record)
         if record.origin == WEBHOOK_QUEUE:
             if record.original_of is not None:
@@ -233,7 +241,7 @@ class MessageRetrier:
                     "without changes"
                 )
             return f"would send webhook delivery {record.message_id} again"
-        return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
+        return validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
 
 
 @dataclass(frozen=True, slots=True)

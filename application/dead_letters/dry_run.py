@@ -46,7 +46,7 @@ def dry_run_message(record: DeadLetterRecord, messages: MessageRetrier) -> DryRu
     """Predict whether the message's consumer would accept it now."""
     prediction = partial(DryRunResult, letter=record.id, subject=f"{record.origin} ({record.size} bytes)")
     try:
-        return prediction(outlook=messages.validate(record), would_run=True)
+        return prediction(outlook=messages.preview(record), would_run=True)
     except CommandRefused as error:
         return prediction(outlook=f"would be rejected again: {error}", would_run=False)
 

@@ -103,13 +103,15 @@ def dead_letter_manager(
         send_wakeups=send_wakeups,
         policy=policy(settings),
         warehouses=warehouses(settings),
-        messages=MessageRetrier(queues=frozenset(QUEUES), validator=partial(validate_message, preview=preview)),
+        messages=MessageRetrier(
+            queues=frozenset(QUEUES), validator=validate_message, previewer=partial(validate_message, preview=preview)
+        ),
         encrypt_note=storage.unchecked_key_store().encrypt_note,
         resend_webhooks=lambda ids: storage.store().outgoing_webhooks.resend(ids, "dlq retry"),
     )
 
 
-def validate_message(inbound: Inbound, preview: PreviewOrder) -> str:
+def validate_message(inbound: Inbound, preview: PreviewOrder | None = None) -> str:
     """Validate a message as its queue's consumer does, and describe what the consumer would do with it.
 
     Raises `CommandRefused` if the message is invalid.

@@ -236,10 +236,15 @@ class IntakeConsumer:
             inbound.release()
 
 
-def validate_orders(inbound: Inbound, preview: Callable[[OrderSubmission], Outcome]) -> str:
-    """Describe what the consumer would do with a message. Raises `CommandRefused` if it would reject an order."""
+def validate_orders(inbound: Inbound, preview: Callable[[OrderSubmission], Outcome] | None = None) -> str:
+    """Describe what the consumer would do with a message.
+
+    Raises `CommandRefused` if an order is invalid, or if `preview` refuses it.
+    """
     message = parse_message(inbound)
-    outcomes = [_refused(part) if isinstance(part, Refusal) else preview(part) for part in message.parts]
+    outcomes: list[Outcome] = [_refused(part) for part in message.parts if isinstance(part, Refusal)]
+    if preview:
+        outcomes += map(preview, message.orders())
     reasons = [_reason(outcome) for outcome in outcomes if isinstance(outcome, Refused)]
     if reasons:
         problems = "; ".join(reasons)

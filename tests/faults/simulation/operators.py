@@ -51,7 +51,7 @@ class Operators:
             send_wakeups=world.ignore_broker_errors(WakeUps(world.broker).send),  # type: ignore[arg-type]
             policy=world.policy,
             warehouses=world.warehouses,
-            messages=MessageRetrier(queues=frozenset(), validator=lambda _: ""),
+            messages=MessageRetrier(queues=frozenset(), validator=lambda _: "", previewer=lambda _: ""),
         )
 
     def dead_letters(self) -> Sequence[DeadLetterRecord]:

@@ -47,7 +47,7 @@ def validate(inbound: Inbound) -> str:
 
 
 def make_manager(shop: PostgresPipeline, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
-    messages = MessageRetrier(queues={"ow_orders", "ow_risk"}, validator=validate)
+    messages = MessageRetrier(queues={"ow_orders", "ow_risk"}, validator=validate, previewer=validate)
     return DeadLetterManager(
         store=shop.store,
         dead_letters=dead_letters,

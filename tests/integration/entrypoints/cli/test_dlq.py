@@ -138,6 +138,8 @@ def test_the_preview_rejects_an_order_whose_id_has_other_content(dlq: DlqCli) ->
     assert "already exists with different content" in conflict["outlook"]
     with psycopg.connect(dlq.dsn) as connection:
         assert connection.execute("SELECT count(*) FROM events").fetchone() == (1,)
+    edited = dlq.call("edit", "3", "--file", "-", "--reason", "a valid body", stdin=order_line(1, note="changed"))
+    assert edited.exit_code == 0, edited.stderr
 
 
 def test_the_preview_rejects_an_order_that_the_payment_provider_cannot_charge(dlq: DlqCli, monkeypatch) -> None:
