@@ -70,6 +70,7 @@ def settle(shop):
             run.state == "dead" or (run.state == "ready" and run.due_at > shop.store.now()) for run in shop.store.runs()
         )
 
+    shop.store.sync_clock()  # otherwise a job that has just become due can look like a timer
     drive(shop, is_waiting, wake_ready_jobs=True)
 
 
