@@ -135,7 +135,7 @@ def capture_order_pages(user: DashboardDriver) -> None:
     capture(user, "orders", height=700)
     user.visit(f"/order/{IN_TRANSIT}")
     user.wait_for_text("Timeline")
-    capture(user, "order", height=1020)
+    capture(user, "order", height=1144)
     user.click_link("Returns")
     user.wait_for_text("Refund of")
     capture(user, "returns", height=510)
@@ -174,7 +174,7 @@ def capture_customer_page(user: DashboardDriver) -> None:
     user.visit(f"/customer-link/{IN_TRANSIT}")
     user.browser.find_element(By.LINK_TEXT, "Open the customer's page").click()
     user.wait_for_text("Your order has shipped")
-    capture(user, "customer-page", width=NARROW_WIDTH, height=720)
+    capture(user, "customer-page", width=NARROW_WIDTH, height=706)
 
 
 def run(program: Program, command: str, stdin: str = "") -> ProcessResult:
