@@ -2,6 +2,9 @@
 
 import signal
 from contextlib import ExitStack
+from functools import partial
+
+import psycopg
 
 from tests.faults.chaos.matrix import row
 from tests.faults.chaos.run import SCALE, Run
@@ -221,8 +224,17 @@ def rebuilt_under_load(run: Run) -> None:
             "CREATE INDEX unrelated_index ON events (type)",
             "DROP INDEX unrelated_index",
         ):
-            connection.execute(statement.encode())
+            await_that(partial(succeeds, connection, statement), within_s=60)
             run.record_fault()
+
+
+def succeeds(connection: psycopg.Connection, statement: str) -> bool:
+    """PostgreSQL can end a deadlock by cancelling the operator's statement instead of the worker's."""
+    try:
+        connection.execute(statement.encode())
+    except psycopg.errors.DeadlockDetected:
+        return False
+    return True
 
 
 @row("F57", "a stored event is corrupted; `doctor` reports its position", group=GROUP, level="N")
