@@ -13,7 +13,7 @@ from typing import NamedTuple
 from orderwright.application.returns.commands import ApproveReturn, CreateReturn
 from orderwright.application.shops.api import OrderSnapshot, Refund
 from orderwright.application.shops.draft import Draft
-from orderwright.application.shops.shipments import unreported_units
+from orderwright.application.shops.shipments import has_new_report, unreported_units
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -53,6 +53,7 @@ def follow_restocks(draft: Draft, order: OrderSnapshot, *, is_trusted: bool) -> 
     places += [_place(draft, view, None, eligibility.returnable_units(view)) for view in _orders(draft)]
     back = draft.shipped() - _totals(places)
     new = (Counter(order.restocked) - restocked_before) & (_taken_back(draft, order) - back)
+    is_trusted = is_trusted and not has_new_report(draft)  # staff may have meant to cancel unshipped units
     for place, quantities in _distribute(new, places):
         _record_restock(draft, place, quantities, is_trusted=is_trusted and not _may_be_other_goods(place, places))
 

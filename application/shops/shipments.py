@@ -102,6 +102,14 @@ def unreported_parcels(draft: Draft) -> dict[int, Fulfillment]:
     }
 
 
+def has_new_report(draft: Draft) -> bool:
+    """Return whether this read is the first to show the report of a parcel that had already left."""
+    before = draft.initial
+    unknown = {number for number, parcel in before.fulfillments.items() if parcel.handed_over}
+    unknown -= {report.parcel for report in before.process.shop.reports}
+    return any(report.parcel in unknown for report in draft.view.process.shop.reports)
+
+
 def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
     """Record that the shop has the parcel as `shipment`, or else that the parcel is not to be reported."""
     tracking = _tracking(draft.view.fulfillments[number])

@@ -71,6 +71,26 @@ def test_a_trusted_restock_leaves_no_step(connect_in_memory, is_announced):
     assert (shop.problems(), shop.emails(), shop.fake.available("CUP")) == ([], [], 19)
 
 
+@only_woocommerce
+@pytest.mark.parametrize("is_trashed", [False, True])
+def test_a_restock_is_not_trusted_if_staff_may_not_have_seen_the_parcel(connect_in_memory, is_trashed):
+    shop = connect_in_memory(settings=STAFF, publish_stock=True, follow_stock=True)
+    order = shop.order({"CUP": 2})
+    shop.ship(order)
+    shop.work()
+    shop.fake.fault = lambda request: "delay" if request.method == "POST" and "/notes" in request.target else ""
+    shop.sync()
+    shop.fake.fault = lambda _request: ""
+    shop.fake.refund(order, {"CUP": 1})  # staff believe that they cancel an unshipped cup
+    if is_trashed:
+        shop.fake.delete(order)
+    shop.fake.finish_delayed()
+    shop.advance(60)
+    shop.settle()
+    assert shop.problems()
+    assert not any(item.received() for item in shop.view(order).returns.by_number.values())
+
+
 @pytest.mark.parametrize("restock", [False, True])
 def test_a_refund_after_the_receipt_settles_the_return_and_adds_no_stock(connect_in_memory, restock):
     shop = connect_in_memory(settings=STAFF, publish_stock=True, follow_stock=True)

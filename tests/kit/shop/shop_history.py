@@ -230,6 +230,8 @@ class History(Facts):
             self.fake.refund_pending(order.id, {sku: 1})
         else:
             self.fake.refund(order.id, {sku: 1}, restock=restock)
+        if not is_return and self.shipped(order)[sku] > self.reported(order)[sku]:
+            order.tags.add("refund before the report")
         if is_return and sku in STOCKED:
             order.returned[sku] += 1
             order.has_unread_restock = True
@@ -406,6 +408,8 @@ class History(Facts):
         order = self.current
         if action.name is ActionName.RECEIVE_RETURN:
             order.back -= self._units_of_return(action)
+        if action.name is ActionName.CANCEL_RETURN and "refund before the report" in order.tags:
+            order.is_told = True  # a late report has made the refund look like a return
         if action.when is Condition.SHIP_REGARDLESS:
             order.tags.add("regardless")
         if action.name is ActionName.ACCEPT_SHOP_LINES:
