@@ -573,9 +573,11 @@ class History(Facts):
             only_in_shop = self.wanted(order) + order.returned - self.kept(order) if is_open else Counter()
             free.subtract(self.kept(order) + only_in_shop)
             is_listed = order.is_told or self.shop.items(order.id)
-            is_restored = self.fake.state(order.id) == "open" and "restore" in order.tags  # it reserves refunded units
+            # WooCommerce reserves refunded units again after a restore, and keeps those of an unconfirmed refund.
+            is_unconfirmed = self.is_woocommerce and any(map(_is_unpaid_request, self.fake.refunds[int(order.id)]))
+            keeps_refunded = self.fake.state(order.id) == "open" and ("restore" in order.tags or is_unconfirmed)
             is_changed = is_open and order.tags & {"set_quantity", "change_variant", "restore"}
-            is_reopened = is_listed and (is_changed or is_restored)
+            is_reopened = is_listed and (is_changed or keeps_refunded)
             is_not_restocked = "refund before the import" in order.tags and not self.shop.id(order.id)
             if is_reopened or is_not_restocked or order.tags & {"ship", "delete_refund", "restock is unreadable"}:
                 in_doubt += order.most_wanted
