@@ -236,6 +236,9 @@ def _find_doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]
         if agreed and line.quantity > agreed.get(line.id, 0):
             result.doubts.append(f"the shop does not show that the added units of {line.sku} are paid for")
             result.is_payment_in_doubt = True
+        elif result.add and order.received is None:  # as one edit, the refunded money would pay for the added units
+            result.doubts.append("the shop does not show that the added units are paid for")
+            result.is_payment_in_doubt = True
 
 
 def _compare(draft: Draft, agreed: tuple[ShopLine, ...], lines: tuple[ShopLine, ...]) -> _Difference:

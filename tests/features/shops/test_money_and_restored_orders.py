@@ -403,6 +403,24 @@ def test_a_refund_with_an_unpaid_addition_puts_the_payment_in_doubt(connect_in_m
 
 
 @only_woocommerce
+@pytest.mark.parametrize("units", [{"CUP": 2}, {"CUP": 2, "EBOOK": 1}])
+def test_refunded_money_does_not_pay_for_a_cheaper_product_that_is_added_at_the_same_time(connect_in_memory, units):
+    shop = connect_in_memory(settings=STAFF)
+    shop.fake.add_product("EBOOK", price=700, stock=None, virtual=True)
+    order = shop.order(units)
+    shop.fake.refund(order, {"CUP": 1})
+    shop.fake.set_quantity(order, "TEA", 1)
+    shop.settle()
+    assert shop.view(order).order.holds
+    assert "does not show that the added units are paid for" in shop.problems(order)[0]
+    assert "TEA" not in shop.unshipped(order)
+
+    shop.execute(c.CancelOrder, order)
+    shop.settle()
+    assert [item.amount.amount for item in shop.items(order) if item.kind == "money_owed"] == [1485]
+
+
+@only_woocommerce
 def test_an_earlier_refund_counts_when_all_but_a_download_is_cancelled(connect_in_memory):
     shop = connect_in_memory(settings=STAFF)
     shop.fake.add_product("EBOOK", price=700, stock=None, virtual=True)
