@@ -10,10 +10,11 @@ from msgspec import structs
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
+from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import capture_amounts
+from orderwright.domain.process.payments import balance, capture_amounts
 from orderwright.domain.process.stock import parcel_contents, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
@@ -135,7 +136,10 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"service outage"}),
     ),
     "pending refund does not reduce the refundable amount": Mutation(
-        ((Payment, "refundable", lambda _: lambda payment, parcel: payment.captured[parcel].amount),),
+        (  # both the payment and the order's balance limit a refund
+            (Payment, "refundable", lambda _: lambda payment, parcel: payment.refund_sources()[parcel].amount),
+            (balance, "_refundable", lambda _: lambda view, _gateway: most_refundable(view.payment, "")),
+        ),
         frozenset({"refund"}),
     ),
     "an edit is applied without its second payment": Mutation(
