@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from email.message import Message
-from io import BytesIO
 from threading import Thread
 from typing import Any
 from urllib.error import HTTPError
@@ -158,7 +157,9 @@ class InProcessAccount:
     def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
         response = _InProcessPool(self.handler, SECRET_KEY).request(method, path, body or "")
         if response.status != 200:
-            raise HTTPError(path, response.status, response.body.decode(), Message(), BytesIO(response.body))
+            error = HTTPError(path, response.status, response.body.decode(), Message(), None)
+            error.close()  # Python 3.14 warns about an unclosed one
+            raise error
         return dict(json.loads(response.body))
 
 
