@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.stock_command import StockPlan
 from orderwright.application.engine import promise_reader
-from orderwright.application.shipping import batch_shipping, packing, pick_list
+from orderwright.application.shipping import batch_shipping, packer_question, packing, pick_list
 from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain.order import Order, editing
@@ -154,7 +154,8 @@ def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, s
 
 @pytest.mark.night
 def test_the_model_finds_an_answer_that_counts_for_other_contents(monkeypatch):
-    monkeypatch.setattr(packing, "_question_revision", lambda *_: "any")
+    for module in (packer_question, packing):
+        monkeypatch.setattr(module, "question_revision", lambda *_: "any")
     assert is_found("batch", 51, TOKEN_ACTIONS)
 
 

@@ -116,6 +116,8 @@ class StockHistory:
     def sell_at_counter(self):
         """The connector leaves a sale to the first quantity if both happen in the same second."""
         units = {self.choose(self.for_sale()): self.rng.randint(1, 2)}
+        lag = self.shop.runtime.handler().now() - self.fake.now  # PostgreSQL's clock runs, and the fake's does not
+        self.fake.advance(max(0, int(lag.total_seconds())))
         self.shop.advance(2)
         self.fake.sell_at_counter(units)
         self.shop.advance(2)
