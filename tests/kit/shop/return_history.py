@@ -14,6 +14,7 @@ from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process.core.attention_item import ActionName, Condition, Kind
 from tests.kit.clerk import Facts
+from tests.kit.servers.fake_shop import NotPossible
 from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES, FakeWooCommerce
 
 PRICES = {"CUP": 995, "TEA": 499, "JUG": 1250}
@@ -334,7 +335,10 @@ class ReturnHistory(Facts):
                 self.fake.refund(order.id, amount=unrecorded, manually=True)
                 return
         if self.rng.random() < 0.7:
-            self.fake.refund(order.id, amount=amount)
+            try:
+                self.fake.refund(order.id, amount=amount)
+            except NotPossible as error:
+                raise AssertionError(f"the advice would have {order.id} refunded twice") from error
         else:
             order.transferred += amount
             self.shop.execute(c.SettleMoneyOwed, order.id, item=item.key, note="by transfer")

@@ -62,9 +62,9 @@ BUGS = {
     "infrastructure.shops.woocommerce.snapshots._itemized": (lambda *_: 10**6, "ships after its money was returned"),
     "infrastructure.shops.woocommerce.snapshots._is_collected": (lambda _: True, "owes money that the shop does not"),
     "application.shops.returns.follow_restocks": (lambda *_, **__: None, "was undone"),
-    "application.shops.restored_orders.pass_on_payment": (
-        lambda *_: None,
-        "owes money|does not settle|ships after its money was returned",  # staff repay the wrong debt
+    "application.shops.restored_orders.can_continue": (
+        lambda *_: True,
+        "has shipped twice|ships after its money was returned|ships goods that the shop does not want",
     ),
 }
 
@@ -81,7 +81,7 @@ def test_the_histories_catch_a_seeded_bug(connect_in_memory, platform, monkeypat
 
 
 REFUND_BUGS = {
-    "application.shops.refund_requests._status": (lambda *_: "", "was refunded twice"),
+    "application.shops.refund_requests._status": (lambda *_: "", "refunded twice"),
     "application.shops.refund_requests._last_number": (
         lambda draft, order: len(draft.view.process.shop.refund_requests) or len(order.paid_requests),
         "was refunded twice|was repeated",  # after a restore
