@@ -27,6 +27,7 @@ from orderwright.domain.process.payments.amount_due import due_before_shipping, 
 from orderwright.domain.process.payments.balance import refundable_for_shipped
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
+from orderwright.domain.process.returns import uncollected_cash
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, by_line
@@ -81,12 +82,15 @@ class RefundOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund", "not_refundable")
+        quantities = by_line(as_units(view, self.lines))
+        if self.amount is None:
+            uncollected_cash.require_collected(view, quantities, shipping=self.shipping)
         digest = self._digest(context)
         return refunds.approve_refund(
             view,
             request_digest=digest,
             already_paid=lost_refunds.paid_before_restore(view, digest),
-            lines=list(by_line(as_units(view, self.lines)).items()),
+            lines=list(quantities.items()),
             amount=self.amount,
             shipping=self.shipping,
             reason=self.reason,

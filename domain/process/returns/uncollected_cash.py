@@ -4,8 +4,12 @@ Such a parcel is no sale, and its refund returns only what the customer paid in 
 count, because its replacement collects the amount.
 """
 
+from collections import Counter
+
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import due_for_parcel, may_have_paid_in_shop
+from orderwright.domain.process.payments.refunds import refundable_units
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.returns import ReturnCredited
 
@@ -43,11 +47,32 @@ def claim_credits(view: OrderView) -> list[ReturnCredited]:
 def to_withhold(view: OrderView, number: int) -> int:
     """Return the most that the refund of the return `number` must omit, because the customer never paid it."""
     claim = view.returns.by_number[number].claim
-    unpaid = by_parcel(view)
-    if claim is None or claim.parcel not in unpaid:
-        return 0
+    return _not_withheld(view) if claim and claim.parcel in by_parcel(view) else 0
+
+
+def require_collected(view: OrderView, quantities: Counter[int], *, shipping: bool) -> None:
+    """Refuse a refund without a claim if it includes uncollected cash. Without units and shipping, it is for everything."""
+    unpaid = [number for number, amount in by_parcel(view).items() if amount]
+    if not unpaid:
+        return
+    if quantities or shipping:
+        in_unpaid_parcels = sum((eligibility.unclaimed_units(view, number) for number in unpaid), Counter[int]())
+        paid_units = refundable_units(view) - in_unpaid_parcels
+        has_unpaid_units = bool((quantities - paid_units) & in_unpaid_parcels)
+        has_unpaid_shipping = shipping and min(eligibility.shipped_parcels(view)) in unpaid
+        if not ((has_unpaid_units or has_unpaid_shipping) and _not_withheld(view)):
+            return
+    raise CommandRefused(
+        f"parcel {unpaid[0]} collected no cash on delivery, so this refund includes money that the customer never paid. "
+        "Refund the parcel instead, which deducts that money, or select only what the customer has paid for",
+        code="not_refundable",
+    )
+
+
+def _not_withheld(view: OrderView) -> int:
+    """Return the uncollected cash that the refunds of claims have not deducted yet."""
     lines = view.placed.lines_by_number()
-    remaining = sum(unpaid.values())
+    remaining = sum(by_parcel(view).values())
     for credit in claim_credits(view):
         goods = sum(lines[each.line].amount * each.quantity // lines[each.line].quantity for each in credit.units)
         accounted = credit.amount.amount + credit.fee + credit.deducted + credit.deducted_external

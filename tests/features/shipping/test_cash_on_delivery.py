@@ -228,6 +228,31 @@ def test_a_refused_parcel_leaves_the_sale_and_the_refunds_of_a_delivered_one(sho
     assert paid_and_owed(shop)[1] == 1000
 
 
+@pytest.mark.parametrize("scope", [{}, {"lines": {1: 1}}, {"shipping": True}, {"lines": {1: 1, 2: 1}}])
+@pytest.mark.parametrize("outcome", ["lost", "returned"])
+def test_a_refund_without_a_claim_cannot_include_uncollected_cash(shop, outcome, scope):
+    split_order(shop)
+    for number, status in ((1, outcome), (2, "delivered")):
+        shop.do(c.ShipParcel("o1", parcel=number))
+        shop.do(c.RecordDelivery("o1", parcel=number, outcome=status))
+    with pytest.raises(CommandRefused, match="parcel 1 collected no cash on delivery"):
+        shop.do(c.RefundOrder("o1", **scope))
+    shop.do(c.RefundOrder("o1", lines={2: 1}))
+    shop.do(c.ResolveParcel("o1", parcel=1, resolution="refund", shipping=True))
+    assert paid_and_owed(shop)[1] == 3000
+
+
+def test_shipping_that_a_gift_card_paid_is_refundable_after_the_claim(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop, gift_card=700)
+    shop.ship(outcome="returned")
+    shop.do(c.ResolveParcel("o1", resolution="refund"))
+    with pytest.raises(CommandRefused, match="never paid"):
+        shop.do(c.RefundOrder("o1"))
+    shop.do(c.RefundOrder("o1", shipping=True))
+    assert paid_and_owed(shop)[1] == 700
+
+
 @pytest.mark.parametrize(
     "remedy",
     [
