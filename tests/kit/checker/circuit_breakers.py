@@ -66,14 +66,18 @@ def _forbidden_calls(
     transitions: list[Row], calls: list[tuple[datetime, str]], now: datetime, expect: Expect
 ) -> Iterator[str]:
     propagation_delay = timedelta(seconds=expect.blind_s)
+    known_to_all = datetime.min.replace(tzinfo=now.tzinfo)  # when every process has learned of the last opening
     for row, following in pairwise([*transitions, {"at": now.isoformat()}]):
         since, until = parse_timestamp(row["at"]), parse_timestamp(following["at"]) - NETWORK_DELAY
         if row["after"] == "open":
-            late = [at for at, _ in calls if since + propagation_delay < at < until]
+            known_to_all = since + propagation_delay
+            late = [at for at, _ in calls if known_to_all < at < until]
             if late:
                 yield f"opened at {since} but was called {len(late)} times from {late[0]} to {late[-1]}"
         elif row["after"] == "half_open":
-            probes = {subject for at, subject in calls if since - NETWORK_DELAY < at < until}
+            # An earlier call is no probe if its process may still have taken the breaker to be closed.
+            earliest = min(since, max(since - NETWORK_DELAY, known_to_all))
+            probes = {subject for at, subject in calls if earliest < at < until}
             if len(probes) > expect.permits:
                 yield f"became half-open at {since} and was called for {len(probes)} runs (limit {expect.permits})"
 

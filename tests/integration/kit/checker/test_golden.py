@@ -26,7 +26,7 @@ from tests.integration.kit.checker.order_corruptions import (
 )
 from tests.integration.kit.checker.refund_corruptions import REFUND_CORRUPTIONS
 from tests.integration.kit.checker.restore_corruptions import RESTORE_CORRUPTIONS
-from tests.integration.kit.checker.runtime_corruptions import RUNTIME_CORRUPTIONS
+from tests.integration.kit.checker.runtime_corruptions import RUNTIME_CORRUPTIONS, add_calls_around_half_open
 from tests.integration.kit.checker.step_corruptions import STEP_CORRUPTIONS
 from tests.kit.checker.__main__ import main
 from tests.kit.checker.api import check_invariants
@@ -91,6 +91,13 @@ def test_runtime_corruption_violates_exactly_one_invariant(invariant: str, corru
     corrupt(run)
     verdict = check_invariants(run.evidence(), expect=EXPECTATIONS)
     assert verdict.broken() == [invariant], verdict.as_text()
+
+
+@pytest.mark.parametrize(("blind_s", "broken"), [(1.5, []), (0.5, ["K25"])])
+def test_calls_just_before_half_open_are_probes_only_if_their_process_knew_of_the_opening(blind_s, broken) -> None:
+    run = MutableEvidence(watched())
+    add_calls_around_half_open(run, after_ms=-100)
+    assert check_invariants(run.evidence(), expect=replace(EXPECTATIONS, blind_s=blind_s)).broken() == broken
 
 
 @cache
