@@ -132,16 +132,19 @@ class Installation:
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
         return Request(f"http://127.0.0.1:{port}/api/v1/orders", self._paid_order(self._orders).encode(), headers)
 
-    def time_next_order(self, request: Request) -> tuple[float, float]:
+    def time_next_order(self, request: Request) -> dict[str, float]:
         """Return the milliseconds until the response, and from the order's acceptance to the pick list."""
         started = time.monotonic()
         urlopen(request, timeout=TIMEOUT_S).close()  # noqa: S310 - a local HTTP URL
         response_ms = 1000 * (time.monotonic() - started)
         self._await_pick_list(self._orders + 1)
-        return response_ms, self._value(LAST_ORDER_MS)
+        pick_list_ms = self._value(LAST_ORDER_MS)
+        return {"next order: ms to the response": response_ms, "next order: ms to the pick list": pick_list_ms}
 
     def _configure(self, stack: ExitStack, dsn: str) -> None:
         mail = stack.enter_context(smtp.smtp_server(login=True))
+        easypost = stack.enter_context(closing(FakeEasyPost()))
+        easypost.rate_errors.clear()  # release 0.4.0 buys no label while any carrier reports an error
         settings = {
             "config": str(self._directory / "orderwright.toml"),
             "data_dir": str(self._directory),
@@ -152,7 +155,7 @@ class Installation:
             "stripe_url": self._stripe.url,
             "stripe_secret_key": SECRET_KEY,
             "carrier_service": "easypost",
-            "easypost_url": stack.enter_context(closing(FakeEasyPost())).url,
+            "easypost_url": easypost.url,
             "easypost_api_key": "EZTKfake",
             "ship_from": json.dumps({"MAIN": ADDRESS | {"phone": "6175550100"}}),
             "warehouse_service": "manual",
@@ -223,7 +226,7 @@ def _abbreviate(statement: str) -> str:
     return " ".join(re.sub(r"--.*", "", statement).split())[:110]
 
 
-def _figures(cost: IdleCost, response_ms: float, pick_list_ms: float) -> dict[str, float]:
+def _figures(cost: IdleCost) -> dict[str, float]:
     days = cost.seconds / DAY_S
     return {
         **{f"CPU minutes per day, {name}": used / 60 / days for name, used in cost.cpu_s.items()},
@@ -232,13 +235,16 @@ def _figures(cost: IdleCost, response_ms: float, pick_list_ms: float) -> dict[st
         "connections": cost.connections.total(),
         "Stripe reads per month": 30 * cost.stripe_reads / days,
         "events per day and waiting order": cost.events_per_order / days,
-        "next order: ms to the response": response_ms,
-        "next order: ms to the pick list": pick_list_ms,
     }
 
 
 def _print_row(name: str, cells: Sequence[str]) -> None:
-    print(f"{name:36}" + "".join(f"{cell:>20}" for cell in cells))
+    print(f"{name:36}" + "".join(f"{cell:>20}" for cell in cells), flush=True)
+
+
+def _print_figures(columns: Sequence[dict[str, float]]) -> None:
+    for figure in columns[0]:
+        _print_row(figure, [f"{column[figure]:,.1f}" for column in columns])
 
 
 def _print_details(name: str, cost: IdleCost) -> None:
@@ -272,10 +278,9 @@ def main() -> None:
         with ThreadPoolExecutor(len(installations)) as threads:
             futures = {name: threads.submit(each.measure, options.seconds) for name, each in installations.items()}
         costs = {name: future.result() for name, future in futures.items()}
-        columns = [_figures(costs[name], *each.time_next_order(requests[name])) for name, each in installations.items()]
-    _print_row("", list(costs))
-    for figure in columns[0]:
-        _print_row(figure, [f"{column[figure]:,.1f}" for column in columns])
+        _print_row("", list(costs))
+        _print_figures([_figures(cost) for cost in costs.values()])
+        _print_figures([each.time_next_order(requests[name]) for name, each in installations.items()])
     if options.seconds < HOUR_S:
         print("The Stripe reads and events of a quiet day need --warmup 4500 --seconds 3600.")
     for name, cost in costs.items():
