@@ -22,12 +22,11 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
-from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_parcels
+from orderwright.domain.process.payments import lost_refunds, refunds, uncollected_cash, unpaid_parcels
 from orderwright.domain.process.payments.amount_due import due_before_shipping, record_payment
 from orderwright.domain.process.payments.balance import refundable_for_shipped
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
-from orderwright.domain.process.returns import uncollected_cash
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, by_line
@@ -81,10 +80,11 @@ class RefundOrder(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund", "not_refundable")
+        refundable = refunds.refundable_units(view)
+        require_bundles(view, self.lines, refundable, "paid and left to refund", "not_refundable")
         quantities = by_line(as_units(view, self.lines))
         if self.amount is None:
-            uncollected_cash.require_collected(view, quantities, shipping=self.shipping)
+            uncollected_cash.require_collected(view, quantities, refundable, shipping=self.shipping)
         digest = self._digest(context)
         return refunds.approve_refund(
             view,

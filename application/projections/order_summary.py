@@ -23,6 +23,7 @@ from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.core.events import MoneyOwedSettled, ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.returns import ReturnSettled
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -406,7 +407,8 @@ def _payment_status(row: OrderSummary) -> str:  # noqa: PLR0911 - one case per s
         return phase
     if row.paid or not row.total:
         return "paid"
-    return "voided" if row.outcome == "cancelled" else "authorized"  # a connected shop has not collected the money
+    # Neither a connected shop nor the carrier has collected the money.
+    return "voided" if row.outcome in {"cancelled", "undelivered"} else "authorized"
 
 
 def _is_fully_charged(row: OrderSummary) -> bool:
@@ -583,7 +585,10 @@ _BALANCE_EVENTS = frozenset[type[Any]](
 }
 """The events that can change what the customer has paid or got back."""
 _CASH_ON_DELIVERY_EVENTS = frozenset[type[Any]](
-    {orders.LinesCancelled, orders.AssignmentExtended, parcels.SentAnyway, ShopChangeDetected}
+    {
+        *(orders.LinesCancelled, orders.AssignmentExtended, parcels.SentAnyway, ShopChangeDetected),
+        *(parcels.Undelivered, parcels.DeliveryWithdrawn, ReturnSettled),
+    }
 )
 """The other events that can change how much cash on delivery counts as paid."""
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_BALANCE_EVENTS, *_CHANGES, *_PARCEL_CHANGES})

@@ -27,9 +27,10 @@ from orderwright.domain.fulfillment import DeliveryWithdrawn, HandedOver, Shipme
 from orderwright.domain.order import PaidElsewhere
 from orderwright.domain.process import MoneyOwedSettled, OrderView, extend
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
+from orderwright.domain.process.payments import uncollected_cash
 from orderwright.domain.process.payments.balance import Balance, balance
 from orderwright.domain.process.payments.capture_amounts import incurs_fees
-from orderwright.domain.process.returns import eligibility, uncollected_cash
+from orderwright.domain.process.returns import eligibility
 from orderwright.domain.returns import ReturnCredited, ReturnSettled
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units, by_line
@@ -214,7 +215,8 @@ class _Journal:
         """Return the money that paid for no shipped goods, whether or not it has gone back."""
         unshipped = money.goods - _rounding(view, money.goods) - self._sold.total
         due_for_shipped = max(0, money.due - unshipped)
-        return max(0, money.paid + money.written_off + due_for_shipped - self._sold.total)
+        not_collected = money.written_off + due_for_shipped + uncollected_cash.not_paid(view)
+        return max(0, money.paid + not_collected - self._sold.total)
 
     def _itemized(self, view: OrderView, refunds: Sequence[_Refund]) -> Amounts:
         """Return the paid part of the refunds that name what they cover. A fee or deduction counts as `other`."""

@@ -11,7 +11,8 @@ from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.core.context import Changes, on_box, on_returns
-from orderwright.domain.process.returns import eligibility, restocking, uncollected_cash
+from orderwright.domain.process.payments import uncollected_cash
+from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.domain.values import by_line

@@ -39,6 +39,7 @@ from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.payment.surcharge import capture_id, is_capture_id
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import capture_amounts as values
+from orderwright.domain.process.payments import uncollected_cash
 from orderwright.domain.process.payments.cash_on_delivery import never_collected
 from orderwright.domain.values import Money
 
@@ -71,7 +72,9 @@ class OutsideAccount(Struct, frozen=True, kw_only=True):
     unused: int  # it exceeds the price of the goods
     approved: int  # refunds for goods that it has paid for
     settled: int  # the part of those two that is recorded as repaid
-    uncollected: int = 0  # cash on delivery for cancelled goods; the customer never pays it, so it is not in `unused`
+    uncollected: int = (
+        0  # cash on delivery for cancelled or undelivered goods; it is in neither `unused` nor `approved`
+    )
 
     @property
     def debt(self) -> int:
@@ -237,9 +240,9 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     uncollected = never_collected(view, unused)
     return OutsideAccount(
         unused=unused - uncollected,
-        approved=sum(refund.amount.amount for refund in view.process.outside_refunds),
+        approved=sum(refund.amount.amount for refund in view.process.outside_refunds) - uncollected_cash.not_owed(view),
         settled=view.process.settled.get("outside", 0),
-        uncollected=uncollected,
+        uncollected=uncollected + uncollected_cash.not_paid(view),
     )
 
 
@@ -448,8 +451,7 @@ def refundable_for_shipped(view: OrderView) -> int:
 
 def refundable_outside(view: OrderView) -> int:
     """Return the outside money that has paid for shipped goods and is not yet approved for a refund."""
-    used = min(view.placed.settled_elsewhere(), values.gross_value(view.placed, values.paid_units(view)))
-    return used - outside_account(view).approved
+    return uncollected_cash.paid_for_shipped(view) - outside_account(view).approved
 
 
 def _refundable(view: OrderView, gateway: GatewayAccount) -> int:

@@ -91,7 +91,7 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     if view.placed.cash_on_delivery and not shop.last_read:
-        return "The order is cash on delivery, so repay only what the customer has paid. Then record it as settled."
+        return _cash_on_delivery_advice(view)
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
     if shop.unresolved(MISSING):
@@ -145,6 +145,17 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
     if was_imported_unpaid(view):
         advice = Text("If the customer has not paid, record it as settled without a refund. Otherwise: ", advice)
     return Text("First resolve the order's conflict with the shop. ", advice) if open_conflicts(view) else advice
+
+
+def _cash_on_delivery_advice(view: OrderView) -> str:
+    if any(
+        parcel.handed_over and parcel.warehouse() and not parcel.undelivered for parcel in view.fulfillments.values()
+    ):
+        return (
+            "The order is cash on delivery. If a parcel was refused or lost, first update its delivery status, which "
+            "deducts the cash that it did not collect. Repay what is still listed, then record it as settled."
+        )
+    return "The order is cash on delivery, so repay only what the customer has paid. Then record it as settled."
 
 
 def _goods_advice(view: OrderView) -> str:

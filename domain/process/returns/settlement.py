@@ -17,9 +17,9 @@ from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.payments import lost_refunds, refunds
+from orderwright.domain.process.payments import lost_refunds, refunds, uncollected_cash
 from orderwright.domain.process.payments.balance import balance, refunded_at_provider, refunded_by_amount
-from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage, uncollected_cash
+from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import (
     Replacement,
@@ -159,7 +159,7 @@ def _covered_by_earlier_refunds(
             found.append("an unknown amount in the shop, which cannot be deducted")
         raise CommandRefused(
             Text(
-                "the customer already got money back (",
+                "the customer already got money back or was promised it (",
                 join(" and ", found),
                 "). If the earlier refund covered the same goods, choose 'deduct' to subtract that refund from "
                 "what the customer gets now. Otherwise, choose 'ignore' to refund or replace the goods in full",

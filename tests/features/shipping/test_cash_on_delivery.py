@@ -1,7 +1,7 @@
 """Test what each parcel of a cash on delivery order collects."""
 
 import json
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from hypothesis import given
@@ -18,6 +18,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.returns.eligibility import claimable_units
 from tests.kit.checker.payment_status import payment_columns
 from tests.kit.checker.reference_model import fold
 from tests.kit.orders import order_document
@@ -209,11 +210,14 @@ def test_the_refund_of_an_undelivered_parcel_owes_only_the_gift_card(shop, outco
     order(shop, gift_card=gift_card)
     shop.ship(outcome=outcome)
     assert sales(shop)[0] == gift_card
+    assert paid_and_owed(shop) == (gift_card, 0)
+    assert fold_order(order_events(shop.store, "o1")).payment == ("paid" if gift_card else "voided")
+    [item] = order_items(shop.view("o1"))
+    assert "a refund returns only what was paid in advance" in item.action
     shop.do(c.ResolveParcel("o1", resolution="refund", lines={2: 1}))
     shop.do(c.ResolveParcel("o1", resolution="refund", shipping=True))
     assert paid_and_owed(shop)[1] == gift_card
-    for item in money_owed(shop.view("o1")):
-        shop.do(c.SettleMoneyOwed("o1", item=item.key, note="credited"))
+    repay(shop)
     assert (sales(shop), order_items(shop.view("o1"))) == ([0, 0, 0, gift_card], [])
 
 
@@ -242,6 +246,77 @@ def test_a_refund_without_a_claim_cannot_include_uncollected_cash(shop, outcome,
     assert paid_and_owed(shop)[1] == 3000
 
 
+def take_back(shop, lines, **terms):
+    shop.do(c.CreateReturn("o1", lines=lines))
+    shop.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund", **terms))
+
+
+EARLY_REFUNDS = {
+    "everything": lambda shop: shop.do(c.RefundOrder("o1")),
+    "lines": lambda shop: shop.do(c.RefundOrder("o1", lines={1: 3}, shipping=True)),
+    "one unit": lambda shop: shop.do(c.RefundOrder("o1", lines={1: 1})),
+    "return": lambda shop: take_back(shop, {1: 3}, shipping=True),
+    "damaged": lambda shop: shop.do(
+        c.ResolveParcel("o1", parcel=1, problem="damaged", resolution="refund", shipping=True)
+    ),
+}
+
+
+def repay(shop):
+    for item in money_owed(shop.view("o1")):
+        shop.do(c.SettleMoneyOwed("o1", item=item.key, note="credited"))
+
+
+@pytest.mark.parametrize("gift_card", [0, 700])
+@pytest.mark.parametrize("refund", EARLY_REFUNDS)
+@pytest.mark.parametrize("is_split", [False, True])
+def test_a_refund_before_staff_record_the_refusal_ends_up_owing_only_what_was_paid(shop, is_split, refund, gift_card):
+    if is_split:
+        split_order(shop, gift_card=gift_card)
+        shop.do(c.ShipParcel("o1", parcel=2))
+    else:
+        shop.fill(cup=3, pot=1)
+        order(shop, gift_card=gift_card)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    EARLY_REFUNDS[refund](shop)
+    [item] = money_owed(shop.view("o1"))
+    assert "first update its delivery status" in item.action
+
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    other_parcel = 3000 if is_split else 0
+    due = gift_card + (other_parcel if refund == "everything" else 0)
+    paid, owed = paid_and_owed(shop)
+    assert paid == gift_card + other_parcel
+    assert owed <= due
+    if claimable_units(shop.view("o1"), 1):
+        shipping = refund == "one unit"
+        shop.do(c.ResolveParcel("o1", parcel=1, resolution="refund", shipping=shipping, earlier_refunds="deduct"))
+    assert paid_and_owed(shop)[1] == due
+    repay(shop)
+    rows = list(sales_rows(shop.store, ALL_DAYS))
+    assert (sales(shop)[0], sum(row.repaid for row in rows) * 100) == (paid - due, due)
+
+
+def test_the_refund_of_a_delivered_parcel_stays_owed_when_another_one_is_refused(shop):
+    split_order(shop)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.ShipParcel("o1", parcel=2))
+    shop.do(c.RefundOrder("o1", lines={2: 1}))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    assert paid_and_owed(shop) == (3000, 3000)
+
+
+def test_a_refund_is_owed_again_if_the_parcel_was_delivered_after_all(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    shop.do(c.ShipParcel("o1"))
+    shop.do(c.RefundOrder("o1", lines={2: 1}))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    assert paid_and_owed(shop) == (0, 0)
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True))
+    assert paid_and_owed(shop) == (TOTAL, 3000)
+
+
 def test_shipping_that_a_gift_card_paid_is_refundable_after_the_claim(shop):
     shop.fill(cup=3, pot=1)
     order(shop, gift_card=700)
@@ -266,6 +341,7 @@ def test_a_lost_parcel_is_a_sale_again_once_it_is_reshipped_or_found(shop, remed
     shop.ship(outcome="lost")
     assert sales(shop) == [0, 0, 0, 0]
     shop.do(remedy)
+    assert paid_and_owed(shop) == (TOTAL, 0)
     assert sales(shop) == [TOTAL, 4000, SHIPPING, TOTAL]
 
 
@@ -296,3 +372,48 @@ def test_the_parcels_collect_the_amount_once_in_any_sequence(gift_card, deliveri
             ship(number)
         assert not shop.view("o1").has_unshipped_goods()
         assert sum(collected) == due
+
+
+LINES = st.sampled_from([{1: 1}, {1: 3}, {2: 1}, {1: 2, 2: 1}])
+PARCEL = st.sampled_from([1, 2])
+SETTLEMENT = {"shipping": st.booleans(), "earlier_refunds": st.just("deduct")}
+AFTER_SHIPPING = st.one_of(
+    st.builds(c.RefundOrder, st.just("o1"), lines=st.none() | LINES, shipping=st.booleans()),
+    st.builds(c.CreateReturn, st.just("o1"), lines=LINES),
+    st.builds(
+        c.ReceiveReturn, st.just("o1"), number=PARCEL, restock=st.just(True), resolution=st.just("refund"), **SETTLEMENT
+    ),
+    st.builds(
+        c.ResolveParcel,
+        st.just("o1"),
+        parcel=PARCEL,
+        problem=st.sampled_from(["damaged", "lost", "returned"]),
+        resolution=st.just("refund"),
+        **SETTLEMENT,
+    ),
+    st.builds(
+        c.RecordDelivery,
+        st.just("o1"),
+        parcel=PARCEL,
+        outcome=st.sampled_from(["delivered", "returned"]),
+        correct=st.booleans(),
+    ),
+)
+
+
+@given(gift_card=st.sampled_from([0, 200, 700, 2000]), commands=st.lists(AFTER_SHIPPING, min_size=2, max_size=8))
+def test_in_any_sequence_staff_repay_no_more_than_was_paid_and_the_sales_are_the_rest(gift_card, commands):
+    with closing(Shop()) as shop:
+        split_order(shop, gift_card=gift_card)
+        due = to_collect(shop)
+        for number in due:
+            shop.do(c.ShipParcel("o1", parcel=number))
+        for command in commands:
+            with suppress(CommandRefused):
+                shop.do(command)
+        parcels = shop.view("o1").fulfillments
+        collected = sum(amount for number, amount in due.items() if not parcels[number].undelivered)
+        paid, owed = paid_and_owed(shop)
+        assert owed <= paid == gift_card + collected
+        repay(shop)
+        assert sales(shop)[0] == paid - owed

@@ -1,7 +1,9 @@
 """Derive what a customer has paid and got back, and the order's expected payment status, from raw events."""
 
+from collections import Counter
+
 from tests.kit.checker.evidence import Event, Row
-from tests.kit.checker.reference_model import OrderModel
+from tests.kit.checker.reference_model import OrderModel, by_line
 
 
 def payment_columns(model: OrderModel, events: list[Event]) -> Row:
@@ -28,7 +30,7 @@ def _paid(model: OrderModel, events: list[Event]) -> int:
         # A debt that the connector settled without a refund was never paid.
         by_connector = [row for row in _own(events, "MoneyOwedSettled") if row["by"].startswith("shop:")]
         never_paid = max(0, _total(by_connector) - reads[-1].get("explained", 0)) if reads else 0
-        never_paid += 0 if reads else _uncollected(model, events)
+        never_paid += 0 if reads else _uncollected(model, events) + _undelivered(model, events)
         paid += max(0, sum(part["amount"] for part in model.placed.get("settled", [])) - never_paid)
     return paid + sum(model.surcharges.values())
 
@@ -36,8 +38,7 @@ def _paid(model: OrderModel, events: list[Event]) -> int:
 def _uncollected(model: OrderModel, events: list[Event]) -> int:
     """Return the cash on delivery for goods that the order no longer has, unless the customer may have paid it."""
     on_delivery = int(model.placed.get("cash_on_delivery", 0))
-    changes = {row["change"] for row in _own(events, "ShopChangeDetected")}
-    if not on_delivery or _own(events, "SentAnyway") or changes & {"edited", "refunded", "partially_refunded"}:
+    if not on_delivery or _own(events, "SentAnyway") or _may_have_paid_in_shop(events):
         return 0
     physical = {parcel.fulfillment_id for parcel in model.parcels.values() if parcel.warehouse}
     departures = [event.position for event in events if event.type == "HandedOver" and event.subject in physical]
@@ -47,6 +48,30 @@ def _uncollected(model: OrderModel, events: list[Event]) -> int:
     price = max(0, model.gross_price(model.ordered - model.cancelled) - _total(_own(events, "ParcelSettled")))
     unused = int(sum(part["amount"] for part in model.placed.get("settled", [])) - price - paid_late)
     return min(on_delivery, max(0, unused))
+
+
+def _undelivered(model: OrderModel, events: list[Event]) -> int:
+    """Return the cash on delivery of the parcels that were lost or came back, unless they were reshipped."""
+    on_delivery = int(model.placed.get("cash_on_delivery", 0))
+    if not on_delivery or _may_have_paid_in_shop(events):
+        return 0
+    in_advance = sum(part["amount"] for part in model.placed.get("settled", [])) - on_delivery
+    replaced = {row["number"] for row in _own(events, "ReturnSettled") if row.get("replacement_id")}
+    reshipped = {row["parcel"] for row in _own(events, "ClaimOpened") if row["number"] in replaced}
+    units = Counter({line: (model.ordered - model.cancelled)[line] for line in model.digital_lines})
+    due_so_far = undelivered = 0
+    for parcel in sorted((each for each in model.active_parcels() if each.warehouse), key=lambda each: each.number):
+        units += by_line(parcel.units)
+        due = min(on_delivery, max(0, model.gross_price(units) - in_advance)) - due_so_far
+        due_so_far += due
+        if parcel.state in {"lost", "returned"} and parcel.number not in reshipped:
+            undelivered += due
+    return undelivered
+
+
+def _may_have_paid_in_shop(events: list[Event]) -> bool:
+    changes = {row["change"] for row in _own(events, "ShopChangeDetected")}
+    return bool(changes & {"edited", "refunded", "partially_refunded"})
 
 
 def _returned(model: OrderModel, events: list[Event]) -> int:
@@ -96,7 +121,7 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int) ->
     if paid >= total:
         return "paid"
     if any(in_advance[-1:]):
-        return "paid" if paid else "voided" if model.outcome == "cancelled" else "authorized"
+        return "paid" if paid else "voided" if model.outcome in {"cancelled", "undelivered"} else "authorized"
     is_open = sum(model.captured.values()) + settled < (model.authorized or 0) - model.voided
     unshipped = model.ordered - model.cancelled - model.shipped()
     return "partially_paid" if (is_open or unshipped) and not model.outcome else "paid"
