@@ -23,7 +23,7 @@ from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.core.events import MoneyOwedSettled, ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
-from orderwright.domain.returns import ReturnSettled
+from orderwright.domain.returns import ReturnCredited, ReturnSettled
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -587,7 +587,7 @@ _BALANCE_EVENTS = frozenset[type[Any]](
 _CASH_ON_DELIVERY_EVENTS = frozenset[type[Any]](
     {
         *(orders.LinesCancelled, orders.AssignmentExtended, parcels.SentAnyway, ShopChangeDetected),
-        *(parcels.Undelivered, parcels.DeliveryWithdrawn, ReturnSettled),
+        *(parcels.Undelivered, parcels.DeliveryWithdrawn, ReturnSettled, ReturnCredited),
     }
 )
 """The other events that can change how much cash on delivery counts as paid."""

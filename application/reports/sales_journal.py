@@ -249,7 +249,9 @@ def _uncollected_sales(view: OrderView) -> Amounts:
     prices = Prices(view)
     value = prices.of_units(by_line(units for number in unpaid for units in view.fulfillments[number].units))
     if min(eligibility.shipped_parcels(view)) in unpaid or sum(unpaid.values()) > value.total:
+        downloads = [parcel for parcel in view.fulfillments.values() if parcel.handed_over and not parcel.warehouse()]
         value += prices.shipping + prices.fees
+        value += prices.of_units(by_line(units for parcel in downloads for units in parcel.units))
     return value.fraction(min(sum(unpaid.values()), value.total), value.total)
 
 

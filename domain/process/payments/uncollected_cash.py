@@ -2,7 +2,7 @@
 
 Such a parcel is no sale, and its refund returns only what the customer paid in advance. That also holds for a refund
 that staff approved before they recorded the parcel's fate. A reshipped parcel does not count, because its replacement
-collects the amount.
+collects the amount. If that does not arrive either, its refund omits the amount, and the parcel counts again.
 """
 
 from collections import Counter
@@ -31,12 +31,15 @@ def is_unpaid_parcel(view: OrderView, number: int) -> bool:
 
 def by_parcel(view: OrderView) -> dict[int, int]:
     """Return the amount that each unpaid parcel has not collected, by parcel number."""
-    if view.returns.link or not view.placed.cash_on_delivery:
+    unpaid = _due_for_undelivered(view)
+    if not unpaid:
         return {}
-    replaced = [item for item in view.returns.by_number.values() if item.settlement and item.settlement.replacement_id]
-    reshipped = {item.claim.parcel for item in replaced if item.claim}
-    unpaid = [number for number in _shipped(view) if number not in reshipped and is_unpaid_parcel(view, number)]
-    return {number: due_for_parcel(view, number) for number in unpaid}
+    remaining = sum(_deducted(view, credit) for credit in _replacement_credits(view))
+    for number in _reshipped(view):
+        if amount := min(unpaid.pop(number, 0), remaining):
+            unpaid[number] = amount
+            remaining -= amount
+    return unpaid
 
 
 def not_paid(view: OrderView) -> int:
@@ -59,16 +62,28 @@ def not_owed(view: OrderView) -> int:
 
 
 def claim_credits(view: OrderView) -> list[ReturnCredited]:
-    """Return the refunds of the claims for unpaid parcels."""
+    """Return the refunds of the claims for unpaid parcels and for their replacements."""
     unpaid = by_parcel(view)
     claims = {number for number, item in view.returns.by_number.items() if item.claim and item.claim.parcel in unpaid}
-    return [credit for credit in view.returns.credits if credit.order_id == view.order_id and credit.number in claims]
+    own = [credit for credit in view.returns.credits if credit.order_id == view.order_id and credit.number in claims]
+    return own + _replacement_credits(view) if unpaid else []
 
 
-def to_withhold(view: OrderView, number: int) -> int:
-    """Return the most that the refund of the return `number` must omit, because the customer never paid it."""
+def to_withhold(view: OrderView, paid: OrderView, number: int) -> int:
+    """Return the most that the refund of the return `number` must omit, because the customer never paid it.
+
+    `paid` is the order that the customer was to pay for. It is the same as `view`, unless that is a replacement.
+    """
     claim = view.returns.by_number[number].claim
-    return _left_to_withhold(view) if claim and claim.parcel in by_parcel(view) else 0
+    if claim is None:
+        return 0
+    if not view.returns.link:
+        return _left_to_withhold(view) if claim.parcel in by_parcel(view) else 0
+    if not view.placed.cash_on_delivery or claim.problem is ParcelProblem.DAMAGED:
+        return 0
+    due = _due_for_undelivered(paid)
+    unpaid = by_parcel(paid)
+    return sum(due.get(parcel, 0) - unpaid.get(parcel, 0) for parcel in _reshipped(paid))
 
 
 def require_collected(view: OrderView, quantities: Counter[int], refundable: Counter[int], *, shipping: bool) -> None:
@@ -96,17 +111,36 @@ def _left_to_withhold(view: OrderView) -> int:
 
 def _not_deducted(view: OrderView) -> int:
     """Return the uncollected cash that the refunds of claims have not deducted."""
-    remaining = sum(by_parcel(view).values())
-    for credit in claim_credits(view):
-        accounted = credit.amount.amount + credit.fee + credit.deducted + credit.deducted_external
-        remaining -= max(0, _price(view, by_line(credit.units)) + credit.shipping + credit.order_fees - accounted)
-    return max(0, remaining)
+    return max(0, sum(by_parcel(view).values()) - sum(_deducted(view, credit) for credit in claim_credits(view)))
+
+
+def _deducted(view: OrderView, credit: ReturnCredited) -> int:
+    """Return the uncollected cash that a refund has omitted."""
+    accounted = credit.amount.amount + credit.fee + credit.deducted + credit.deducted_external
+    return max(0, _price(view, by_line(credit.units)) + credit.shipping + credit.order_fees - accounted)
+
+
+def _replacement_credits(view: OrderView) -> list[ReturnCredited]:
+    """Return the refunds for replacements that have omitted uncollected cash."""
+    return [credit for credit in view.returns.credits if credit.order_id != view.order_id and _deducted(view, credit)]
+
+
+def _due_for_undelivered(view: OrderView) -> dict[int, int]:
+    """Return what each parcel that did not arrive was to collect, whether or not it was reshipped."""
+    if view.returns.link or not view.placed.cash_on_delivery:
+        return {}
+    return {number: due_for_parcel(view, number) for number in _shipped(view) if is_unpaid_parcel(view, number)}
+
+
+def _reshipped(view: OrderView) -> list[int]:
+    replaced = [item for item in view.returns.by_number.values() if item.settlement and item.settlement.replacement_id]
+    return sorted({item.claim.parcel for item in replaced if item.claim and item.claim.parcel})
 
 
 def _refunded_without_deduction(view: OrderView) -> int:
     """Return the outside refunds that name what only an unpaid parcel had, except the claims for its loss or return."""
-    claims = {number: item.claim for number, item in view.returns.by_number.items() if item.claim}
-    deducting = [credit for credit in claim_credits(view) if claims[credit.number].problem is not ParcelProblem.DAMAGED]
+    damaged = {(view.order_id, n) for n, item in view.returns.by_number.items() if item.reason == ParcelProblem.DAMAGED}
+    deducting = [credit for credit in claim_credits(view) if (credit.order_id, credit.number) not in damaged]
     excluded = [(credit.at, by_line(credit.units)) for credit in deducting]
     refunds = [part for part in view.process.outside_refunds if (part.at, by_line(part.units)) not in excluded]
 

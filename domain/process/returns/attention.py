@@ -37,7 +37,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
             advice, actions = compensation_advice.for_parcel(view, number, coverage)
-        if uncollected_cash.by_parcel(view).get(number):
+        if uncollected_cash.by_parcel(view).get(number) or (view.returns.link and view.placed.cash_on_delivery):
             advice = Text(advice, " It collected no cash, so a refund returns only what was paid in advance.")
         dismiss = dismiss_action(view, f"parcel-{number}")
         yield Item(

@@ -232,7 +232,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             Text("the payment gateway accepts only multiples of ", paid.money(placed.amount_step)),
             field="fee",
         )
-    due = max(0, value - terms.fee - uncollected_cash.to_withhold(view, settled.number))
+    due = max(0, value - terms.fee - uncollected_cash.to_withhold(view, paid, settled.number))
     external = 0  # deducted for refunds at the provider and lost disputes
     own = 0  # deducted for the shop's other refunds that named no goods
     if terms.earlier_refunds is not EarlierRefunds.IGNORE:

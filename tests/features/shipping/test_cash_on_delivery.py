@@ -317,6 +317,33 @@ def test_a_refund_is_owed_again_if_the_parcel_was_delivered_after_all(shop):
     assert paid_and_owed(shop) == (TOTAL, 3000)
 
 
+@pytest.mark.parametrize("gift_card", [0, 700])
+@pytest.mark.parametrize("fate", ["returned", "cancelled", "damaged"])
+def test_the_refund_of_a_replacement_owes_its_cash_only_if_it_was_delivered(shop, fate, gift_card):
+    shop.fill(cup=6, pot=2)
+    order(shop, gift_card=gift_card)
+    shop.ship(outcome="returned")
+    shop.do(c.ResolveParcel("o1", resolution="replace", replacement_id="again"))
+    if fate == "cancelled":
+        shop.do(c.CancelOrder("again"))
+        shop.do(c.ResolveCancelledReplacement("again", resolution="refund", shipping=True))
+    else:
+        shop.do(c.ShipParcel("again"))
+        shop.do(c.ResolveParcel("again", problem=fate, resolution="refund", lines={2: 1}))
+        shop.do(c.ResolveParcel("again", problem=fate, resolution="refund", shipping=True))
+    paid = TOTAL if fate == "damaged" else gift_card
+    assert paid_and_owed(shop) == (paid, paid)
+    repay(shop)
+    assert sales(shop) == [0, 0, 0, paid]
+
+
+def test_a_download_is_no_sale_if_the_parcel_that_was_to_collect_its_price_is_refused(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop, GUIDE)
+    shop.ship(outcome="returned")
+    assert (paid_and_owed(shop), sales(shop)) == ((0, 0), [0, 0, 0, 0])
+
+
 def test_shipping_that_a_gift_card_paid_is_refundable_after_the_claim(shop):
     shop.fill(cup=3, pot=1)
     order(shop, gift_card=700)

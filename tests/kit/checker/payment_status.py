@@ -51,7 +51,7 @@ def _uncollected(model: OrderModel, events: list[Event]) -> int:
 
 
 def _undelivered(model: OrderModel, events: list[Event]) -> int:
-    """Return the cash on delivery of the parcels that were lost or came back, unless they were reshipped."""
+    """Return the cash on delivery of the parcels that were lost or came back, unless a replacement collects it."""
     on_delivery = int(model.placed.get("cash_on_delivery", 0))
     if not on_delivery or _may_have_paid_in_shop(events):
         return 0
@@ -59,14 +59,26 @@ def _undelivered(model: OrderModel, events: list[Event]) -> int:
     replaced = {row["number"] for row in _own(events, "ReturnSettled") if row.get("replacement_id")}
     reshipped = {row["parcel"] for row in _own(events, "ClaimOpened") if row["number"] in replaced}
     units = Counter({line: (model.ordered - model.cancelled)[line] for line in model.digital_lines})
-    due_so_far = undelivered = 0
+    due_so_far = undelivered = of_reshipped = 0
     for parcel in sorted((each for each in model.active_parcels() if each.warehouse), key=lambda each: each.number):
         units += by_line(parcel.units)
         due = min(on_delivery, max(0, model.gross_price(units) - in_advance)) - due_so_far
         due_so_far += due
-        if parcel.state in {"lost", "returned"} and parcel.number not in reshipped:
+        if parcel.state in {"lost", "returned"} and parcel.number in reshipped:
+            of_reshipped += due
+        elif parcel.state in {"lost", "returned"}:
             undelivered += due
-    return undelivered
+    refunds = [row for row in _own(events, "ReturnCredited") if row["order_id"] != model.order_id]
+    return undelivered + min(of_reshipped, sum(_withheld(model, row) for row in refunds))
+
+
+def _withheld(model: OrderModel, credit: Row) -> int:
+    """Return the part of a refund's price that was neither paid out nor deducted for a stated reason."""
+    units = by_line(credit["units"])
+    price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in model.placed["lines"])
+    price += credit["shipping"] + credit.get("order_fees", 0)
+    deductions = sum(credit.get(name, 0) for name in ("fee", "deducted", "deducted_external"))
+    return max(0, int(price - deductions - credit["amount"]["amount"]))
 
 
 def _may_have_paid_in_shop(events: list[Event]) -> bool:

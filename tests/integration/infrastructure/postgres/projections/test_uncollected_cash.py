@@ -50,6 +50,14 @@ def test_a_lost_parcel_is_unpaid_until_it_is_reshipped_or_found(shop, database, 
     assert projected(shop, database) == (CASH, "paid", 1)
 
 
+def test_a_reshipped_parcel_is_unpaid_again_once_its_lost_replacement_is_refunded(shop, database):
+    shop.do(c.ResolveParcel("o1", problem="lost", resolution="replace", replacement_id="again"))
+    shop.do(c.ShipParcel("again"))
+    assert projected(shop, database) == (CASH, "paid", 1)
+    shop.do(c.ResolveParcel("again", problem="lost", resolution="refund", shipping=True))
+    assert projected(shop, database) == (0, "voided", 1)
+
+
 def test_the_migration_corrects_a_refused_order_that_is_listed_as_paid(shop, database):
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
     projected(shop, database)
