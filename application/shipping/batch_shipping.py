@@ -281,7 +281,9 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         reason = "it is not on the pick list"
     if not reason and command.answered:
         return True
-    question = None if reason or not may_have_old_paper(view, number) else question_for_packer(view, number)
+    has_unchecked_change = bool(change_to_check(view, number)) and not parcel.needs_repacking()
+    needs_answer = not reason and (has_unchecked_change or may_have_old_paper(view, number))
+    question = question_for_packer(view, number) if needs_answer else None
     if question:
         if command.tracking and needs_new_export(view, number):  # the reported number is likely that of the old label
             single = _single_command(number, command, tracking="<new number>")
@@ -289,9 +291,6 @@ def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool
         raise CommandRefused(Text("it has changed, so ", question.instruction(), "; to confirm that, ", confirm))
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
-    change = "" if reason else change_to_check(view, number)
-    if change:
-        reason = Text("its contents changed, so ", change, "; then scan it on the Pack page")
     if reason and (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES)):
         raise CommandRefused(Text(reason, "; ", _REPORT_UNITS, _run(f"{single} --line LINE:QUANTITY")))
     if reason:

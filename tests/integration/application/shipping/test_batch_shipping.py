@@ -1,5 +1,7 @@
 """`orderwright parcels shipped` with several orders or a file."""
 
+import re
+
 import pytest
 from typer.testing import CliRunner
 
@@ -11,6 +13,7 @@ from orderwright.commands import DismissItem
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.entrypoints.cli.registry import app
 from tests.kit import stock_exports
 from tests.kit.postgres.projections import catch_up
@@ -165,8 +168,14 @@ def test_the_pick_list_marks_a_changed_parcel_and_a_batch_skips_it(shop, run, da
     catch_up(database)
     listed = CliRunner().invoke(app, ["parcels", "list"], env={"DATABASE_URL": database, "COLUMNS": "300"})
     assert listed.stdout.count("CHANGED: if it is packed, take out 1 x cup") == 1
-    assert "its contents changed, so take out 1 x cup" in run("same", "less")[1]
+    output = run("same", "less")[1]
+    assert "it has changed, so take out 1 x cup" in output
     assert [shop.view(order_id).fulfillments[1].has_left() for order_id in ("same", "less")] == [True, False]
+
+    advised = re.search(r"run: orderwright parcels shipped (less .*--confirm \S+)", output)[1]
+    assert run(*advised.split())[0] == 0
+    assert shop.view("less").fulfillments[1].has_left()
+    assert order_items(shop.view("less")) == []
 
 
 def test_the_preview_counts_the_shipping_fee_once_for_two_parcels_of_an_order(shop):
