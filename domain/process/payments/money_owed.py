@@ -275,9 +275,7 @@ def _possibly_repeated_refund(view: OrderView, number: int, amount: Money) -> It
     )
     advice = "If both refunds are for the same goods, withdraw this one. Otherwise retry its failed step."
     if is_repeated_at_provider(view, number):
-        problem = Text(
-            f"Refund {number} of ", amount, " is not sent, because staff have since refunded at the provider"
-        )
+        problem = Text(f"Refund {number} of ", amount, " is not sent, because staff have also refunded at the provider")
     elif refund.automatic:
         problem = Text(
             f"Refund {number} of ",

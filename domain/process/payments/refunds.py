@@ -353,7 +353,7 @@ def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
         )
     if repeated_refunds.awaits_decision(view, (key.step, key.part, key.ordinal)):
         return StepResult(
-            failed=f"refund {number} may repeat an earlier refund for the same cancelled goods. Retry this job only if "
+            failed=f"refund {number} may repeat an earlier refund for the same goods. Retry this job only if "
             "the two are unrelated; otherwise withdraw the refund"
         )
     changes = on_payment(view, payments.StartRefund(ordinal=key.ordinal, at=context.now))

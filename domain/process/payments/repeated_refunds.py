@@ -1,7 +1,8 @@
-"""Keep staff and a worker from both refunding the same cancelled goods.
+"""Keep the same goods from being refunded twice: by staff and a worker, or here and at the provider.
 
 A refund by amount does not name its goods. If it looks like the refund for a cancellation, the later of the two refunds
 is approved with `may_repeat` and waits as a dead letter. Staff then retry it, or withdraw it if it was already paid.
+A refund also waits if the provider shows one that was unknown at its approval.
 """
 
 from collections import Counter
@@ -54,15 +55,22 @@ def is_cancelled_price(view: OrderView, amount: int, *, with_others: bool = Fals
 
 
 def is_repeated_at_provider(view: OrderView, number: int) -> bool:
-    """Return whether staff refunded at the provider while this automatic refund was unsent, and both are too much."""
+    """Return whether a refund at the provider became known while this one was unsent, and may be for the same goods.
+
+    An automatic refund is in doubt only if both together are too much. A refund by staff is in doubt whenever the
+    provider would pay it. If the provider rejects it instead, the other refund counts toward it.
+    """
     payment = view.payment
     has_later_refund = any(
         number in refund.unsent and not refund.failed and reference not in payment.recovered_refunds
         for reference, refund in payment.external_refunds.items()
     )
-    if not (has_later_refund and payment.refunds[number].automatic):
+    if not has_later_refund:
         return False
-    return surplus_funds(view, gateway_account(view), value_not_cancelled(view).amount) < 0
+    gateway = gateway_account(view)
+    if payment.refunds[number].automatic:
+        return surplus_funds(view, gateway, value_not_cancelled(view).amount) < 0
+    return gateway.held >= 0
 
 
 def awaits_decision(view: OrderView, job: LocalJobKey) -> bool:

@@ -186,6 +186,11 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
             return is_hold_timer and payment.declined is not None
         case Step.VOID:  # staff who cancel an order may also have voided, captured or refunded its payment
             return key.part == REFUND_APPROVAL or (bool(order.cancelled) and payment.remainder() > 0)
+        case (
+            Step.REFUND
+        ):  # staff may also have refunded at the provider; the approval of an automatic refund checks that
+            number, _, share = payment.share_of(key.ordinal)
+            return not (payment.refunds[number].automatic or share.tries)
         case Step.CLOSE:  # each of these can leave an unused checkout payment, which must be returned
             is_unread = is_abandoned(view) and context.policy.reads_encrypted_tokens
             return bool(is_unread or order.cancelled or order.former_tokens or payment.decline_codes or order.edits)

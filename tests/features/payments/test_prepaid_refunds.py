@@ -13,6 +13,7 @@ from orderwright.domain.outside import RefundPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import OrderLine
+from tests.features.recovery.dead_letters import confirm
 from tests.kit.orders import eur
 from tests.kit.shop.checkouts import examplepay_shop, stripe_shop
 from tests.kit.shop.pipeline import step_once
@@ -138,6 +139,43 @@ def test_an_unreported_refund_at_the_provider_counts_toward_each_cancellation(sh
     shop.provider.refund(payment, 2000)
     shop.do(c.CancelOrder("o1", lines={3: 1}))
     assert refunds(shop) == [2000, 3000]
+
+
+def ship_everything(shop):
+    shop.fill(pot=1, lid=1)
+    payment = submit(shop)
+    shop.ship()
+    return payment
+
+
+@pytest.mark.parametrize("is_same_refund", [True, False])
+@pytest.mark.parametrize("is_return", [True, False])
+def test_a_refund_by_staff_waits_for_a_decision_after_an_unreported_refund_at_the_provider(
+    shop, is_return, is_same_refund
+):
+    shop.provider.refund(ship_everything(shop), 2000)
+    if is_return:
+        shop.take_back("o1", {3: 1})
+    else:
+        shop.do(c.RefundOrder("o1", lines={3: 1}))
+    assert refunds(shop) == [2000]
+    [item] = [item for item in order_items(shop.view("o1")) if item.key == "refund-1"]
+    assert "staff have also refunded at the provider" in item.problem
+
+    if is_same_refund:
+        shop.do(c.WithdrawRefund("o1", number=1))
+    else:
+        [job] = shop.dead_letters()
+        confirm(shop, job)
+    assert refunds(shop) == ([2000] if is_same_refund else [2000, 2000])
+    assert (shop.items(), shop.dead_letters()) == (["shortfall-2000"], {})
+
+
+def test_a_refund_by_staff_is_sent_if_the_order_already_showed_the_refund_at_the_provider(shop):
+    shop.provider.refund(ship_everything(shop), 500)
+    shop.do(SyncPayment("o1"))
+    shop.do(c.RefundOrder("o1", lines={3: 1}))
+    assert refunds(shop) == [500, 2000]
 
 
 def test_a_worker_repeats_a_failed_refund_at_the_provider_for_cancelled_goods_and_staff_do_not(shop):
