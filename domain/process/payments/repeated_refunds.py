@@ -58,7 +58,7 @@ def is_repeated_at_provider(view: OrderView, number: int) -> bool:
     """Return whether a refund at the provider became known while this one was unsent, and may be for the same goods.
 
     An automatic refund is in doubt only if both together are too much. A refund by staff is in doubt whenever the
-    provider would pay it. If the provider rejects it instead, the other refund counts toward it.
+    provider would pay it, and stays so until staff decide. If the provider rejects it, the other refund counts toward it.
     """
     payment = view.payment
     has_later_refund = any(
@@ -70,7 +70,9 @@ def is_repeated_at_provider(view: OrderView, number: int) -> bool:
     gateway = gateway_account(view)
     if payment.refunds[number].automatic:
         return surplus_funds(view, gateway, value_not_cancelled(view).amount) < 0
-    return gateway.held >= 0
+    unstarted = {share.ordinal for share in payment.refunds[number].shares.values() if not share.tries}
+    is_waiting = any(step is Step.REFUND and ordinal in unstarted for step, _, ordinal in view.process.failed)
+    return is_waiting or gateway.held >= 0
 
 
 def awaits_decision(view: OrderView, job: LocalJobKey) -> bool:

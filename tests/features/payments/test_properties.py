@@ -18,6 +18,9 @@ from tests.kit.refund_bugs import REFUND_BUGS
 
 BATCH_SIZE = 30
 REGRESSIONS = {
+    "a dispute is lost while a refund waits for a decision, because staff have also refunded at Stripe": (
+        "clerk: lag submit; new_payment automatic; race 1 refund 200; lag stripe_refund 500; dispute"
+    ),
     "a lost dispute pays a settled refund whose replacement at Stripe has failed": (
         "automatic oldest: submit; edit downgrade manual; stripe_refund; lag settle_refund failed; dispute; clerk 1; "
         "lag settle_refund failed"
