@@ -72,9 +72,7 @@ class OutsideAccount(Struct, frozen=True, kw_only=True):
     unused: int  # it exceeds the price of the goods
     approved: int  # refunds for goods that it has paid for
     settled: int  # the part of those two that is recorded as repaid
-    uncollected: int = (
-        0  # cash on delivery for cancelled or undelivered goods; it is in neither `unused` nor `approved`
-    )
+    uncollected: int = 0  # cash on delivery that no parcel collects; it is in neither `unused` nor `approved`
 
     @property
     def debt(self) -> int:

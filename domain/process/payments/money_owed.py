@@ -148,9 +148,8 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
 
 
 def _cash_on_delivery_advice(view: OrderView) -> str:
-    if any(
-        parcel.handed_over and parcel.warehouse() and not parcel.undelivered for parcel in view.fulfillments.values()
-    ):
+    shipped = [parcel for parcel in view.fulfillments.values() if parcel.handed_over and parcel.warehouse()]
+    if not all(parcel.undelivered for parcel in shipped):
         return (
             "The order is cash on delivery. If a parcel was refused or lost, first update its delivery status, which "
             "deducts the cash that it did not collect. Repay what is still listed, then record it as settled."

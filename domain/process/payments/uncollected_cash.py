@@ -53,7 +53,7 @@ def paid_for_shipped(view: OrderView) -> int:
 
 
 def not_owed(view: OrderView) -> int:
-    """Return the part of the approved outside refunds that is uncollected cash, and therefore not owed."""
+    """Return the part of the approved outside refunds that is uncollected cash, and is therefore not owed."""
     if not not_paid(view):
         return 0
     approved = sum(refund.amount.amount for refund in view.process.outside_refunds)
