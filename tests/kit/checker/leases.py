@@ -17,8 +17,8 @@ TWO_PART_KEY = 2
 def writes_are_fenced(evidence: Evidence, expect: Expect) -> Findings:
     written = _writes_by_run(evidence)
     timelines = _epoch_timelines(evidence)
-    for (run, checked_at), events in written.items():
-        highest, timeline = 0, [entry for entry in timelines.get(run, []) if not checked_at or entry[0] > checked_at]
+    for (run, deleted_at), events in written.items():
+        highest, timeline = 0, [entry for entry in timelines.get(run, []) if not deleted_at or entry[0] > deleted_at]
         for epoch, event in events:
             if epoch < highest:
                 yield (
@@ -37,17 +37,21 @@ def writes_are_fenced(evidence: Evidence, expect: Expect) -> Findings:
 def _writes_by_run(evidence: Evidence) -> dict[tuple[str, datetime | None], list[tuple[int, Event]]]:
     """Return each run's events with their fencing tokens, parsed from the command ID `run@epoch`.
 
-    A recovery check deletes the order's waiting jobs and then creates them again, with new tokens. The key therefore
-    includes the time of the order's previous check.
+    A recovery check deletes the order's waiting jobs and then creates them again, with new tokens. A job that requests a
+    payment sync before it starts is deleted and created again too. The key therefore includes the time of the latest
+    such event.
     """
     written = defaultdict[tuple[str, datetime | None], list[tuple[int, Event]]](list)
-    checked_at: dict[str, datetime] = {}
+    deleted_at: dict[str, datetime] = {}  # by order ID or by run
     for event in evidence.events:
         run, at, epoch = str(event.meta.get("command_id", "")).rpartition("@")
         if at and epoch.isdigit() and event.meta.get("causation_id") == run:
-            written[run, checked_at.get(run.partition("/")[0])].append((int(epoch), event))
+            deletions = [deleted_at[name] for name in (run, run.partition("/")[0]) if name in deleted_at]
+            written[run, max(deletions, default=None)].append((int(epoch), event))
+            if event.type == "PaymentSyncRequested" and event.data["reason"].startswith("before "):
+                deleted_at[run] = parse_timestamp(event.recorded_at)
         if event.type == "RecoveryChecked":
-            checked_at[event.order_id] = parse_timestamp(event.recorded_at)
+            deleted_at[event.order_id] = parse_timestamp(event.recorded_at)
     return written
 
 

@@ -113,7 +113,7 @@ def test_a_return_is_owed_until_the_shop_refunds_it_and_an_earlier_refund_is_not
     shop.fake.refund(order, {"CUP": 1}, restock=False)
     shop.settle()
     receive_return(2)
-    with pytest.raises(CommandRefused, match=r"already got money back \(EUR 9.95\)"):
+    with pytest.raises(CommandRefused, match=r"already got money back or was promised it \(EUR 9.95\)"):
         shop.execute(SettleReturn, order, number=2, resolution="refund")
     shop.execute(SettleReturn, order, number=2, resolution="refund", earlier_refunds="deduct")
     shop.settle()
