@@ -32,7 +32,7 @@ jobs:
         include:
           - { steps: check docs demo, python: "3.11" }
           - { steps: lowest, python: "3.11" }
-          - { steps: chaos bench-check, python: "3.11" }
+          - { steps: chaos, python: "3.11" }
     container:
       image: python:${{ matrix.python }}-bookworm
       options: --init --shm-size=8g # reap the processes that tests kill; keep the test databases in memory
@@ -59,7 +59,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [test-night, chaos-long, simulate, mutants, drill, lowest-long, newest]
+        steps: [bench-check, test-night, chaos-long, simulate, mutants, drill, lowest-long, newest]
         python: ["3.11"]
     container:
       image: python:${{ matrix.python }}-bookworm
