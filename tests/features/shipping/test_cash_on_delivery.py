@@ -297,6 +297,19 @@ def test_a_refund_before_staff_record_the_refusal_ends_up_owing_only_what_was_pa
     assert (sales(shop)[0], sum(row.repaid for row in rows) * 100) == (paid - due, due)
 
 
+@pytest.mark.parametrize("scope", [{}, {"lines": {1: 3, 2: 1}, "shipping": True}])
+def test_closing_a_refused_parcel_that_was_already_refunded_restocks_it_and_owes_nothing(shop, scope):
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    shop.do(c.ShipParcel("o1"))
+    shop.do(c.RefundOrder("o1", **scope))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    assert [shop.stock(sku).available() for sku in ("cup", "pot")] == [0, 0]
+    shop.do(c.ResolveParcel("o1", resolution="none", restock=True))
+    assert [shop.stock(sku).available() for sku in ("cup", "pot")] == [3, 1]
+    assert (paid_and_owed(shop), sales(shop), order_items(shop.view("o1"))) == ((0, 0), [0, 0, 0, 0], [])
+
+
 def test_the_refund_of_a_delivered_parcel_stays_owed_when_another_one_is_refused(shop):
     split_order(shop)
     shop.do(c.ShipParcel("o1", parcel=1))
