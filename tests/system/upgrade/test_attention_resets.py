@@ -34,3 +34,16 @@ def test_only_an_outdated_item_resets_the_checkpoints(database, partitions, migr
 
         rows = connection.execute("SELECT position FROM checkpoints WHERE model = 'attention' AND position IS NOT NULL")
         assert rows.fetchall() == [(position,)] * partitions
+
+
+@pytest.mark.parametrize("partitions", [1, 2])
+def test_a_stopped_list_starts_again_from_the_first_event(database, partitions):
+    of_list = "WHERE model = 'attention' AND position IS NOT NULL"
+    with psycopg.connect(database) as connection:
+        connection.execute("SELECT want_partitions('attention', %s)", [partitions])
+        connection.execute(f"UPDATE checkpoints SET position = 7, state = 'stopped', stopped_at = 8 {of_list}")
+
+        connection.execute((MIGRATIONS / "0104_attention_rules.sql").read_bytes())
+
+        rows = connection.execute(f"SELECT position, state, stopped_at FROM checkpoints {of_list}")
+        assert rows.fetchall() == [(0, "running", None)] * partitions
