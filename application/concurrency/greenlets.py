@@ -22,6 +22,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import copy_context
 from typing import TypeVar, cast
 
 from greenlet import getcurrent, greenlet
@@ -175,7 +176,7 @@ class _Task(greenlet):
                 result.set_exception(error)
             self._scheduler.call_soon(self.switch)
 
-        OwnThread(target=run, name="blocking-call", daemon=True).start()
+        OwnThread(target=copy_context().run, args=[run], name="blocking-call", daemon=True).start()
         self.main_greenlet.switch()
         return result.result()
 

@@ -19,6 +19,7 @@ from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 MAX_DATA_BYTES = 65_536
 MAX_STEPS = 50
 MAX_TIMEOUT = timedelta(days=3650)
+MAX_CALL_TIMEOUT = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +67,8 @@ class CustomStep:
         personal_data: Whether the functions get `order.customer`.
         concurrency: The most calls of this step that one worker makes at a time, if that is below `call_threads`.
         headers: HTTP headers for the URLs, such as `Authorization`.
+        call_timeout: How long one call of `run` or `undo` may take, up to an hour. The default depends on the setting
+            `call_deadline_s`. The worker then cancels an `async def` function, but must wait for any other.
 
     Raises:
         Misconfigured: An argument is invalid.
@@ -84,6 +87,7 @@ class CustomStep:
     personal_data: bool = False
     concurrency: int | None = None
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    call_timeout: timedelta | None = None
 
     def __post_init__(self) -> None:
         if problem := _find_problem(self):
@@ -137,13 +141,16 @@ def encode_data(data: object) -> str:
 
 
 def _find_problem(step: CustomStep) -> str:
-    is_valid_timeout = isinstance(step.timeout, timedelta) and timedelta(0) < step.timeout <= MAX_TIMEOUT
     is_valid_limit = type(step.concurrency) is int and step.concurrency > 0
     checks = [
         (is_valid_name(step.name), f"the name must be {NAME_FORMAT}"),
         (step.before in get_args(Point), f"`before` must be one of {', '.join(get_args(Point))}"),
         (step.run is not None or step.timeout is not None, "give it `run`, `timeout` or both"),
-        (step.timeout is None or is_valid_timeout, "`timeout` must be a positive timedelta of at most ten years"),
+        (_is_within(step.timeout, MAX_TIMEOUT), "`timeout` must be a positive timedelta of at most ten years"),
+        (
+            _is_within(step.call_timeout, MAX_CALL_TIMEOUT),
+            "`call_timeout` must be a positive timedelta of at most an hour",
+        ),
         (step.on_timeout in get_args(TimeoutAction), "`on_timeout` must be hold, cancel or continue"),
         (step.timeout is not None or step.on_timeout == "hold", "`on_timeout` needs `timeout`"),
         ((step.before, step.on_timeout) != ("close", "cancel"), "nothing is left to cancel before `close`"),
@@ -153,6 +160,10 @@ def _find_problem(step: CustomStep) -> str:
         (_accepts(step.when, 1), "`when` must be a function (order)"),
     ]
     return next((problem for is_valid, problem in checks if not is_valid), "")
+
+
+def _is_within(duration: object, longest: timedelta) -> bool:
+    return duration is None or (isinstance(duration, timedelta) and timedelta(0) < duration <= longest)
 
 
 def _is_url(value: object) -> bool:

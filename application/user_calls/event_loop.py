@@ -6,40 +6,95 @@ module-level client would fail on the second call.
 
 import asyncio
 import os
-from collections.abc import Coroutine
-from concurrent.futures import Future
+from collections.abc import Callable, Coroutine
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import suppress
+from contextvars import ContextVar
 from typing import Any
 
 from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.user_calls.cancellation import current_cancellation
 from orderwright.application.user_calls.django_support import own_query_thread
+from orderwright.domain.errors import OutcomeUnknown
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process ID, because threads do not survive a fork
+_thread_work: ContextVar[set[Future[Any]]] = ContextVar("thread_work")
 
 
 def run_coroutine(coroutine: Coroutine[Any, Any, object]) -> object:
-    """Wait for the coroutine, and return its result or raise its exception."""
-    outcome = Future[object]()
+    """Wait for the coroutine, and return its result or raise its exception.
 
-    async def run() -> None:
+    `current_cancellation` cancels the coroutine. This function still waits until the coroutine and its calls of
+    `asyncio.to_thread` have ended, because they can have an effect until then. It then raises `OutcomeUnknown`, unless
+    the coroutine handled the cancellation.
+    """
+    loop = _shared_loop()
+    cancellation = current_cancellation.get() or Future[None]()
+    call = _CoroutineCall(coroutine, cancellation)
+    asyncio.run_coroutine_threadsafe(call.run(), loop)
+    try:
+        wait([call.outcome, cancellation], return_when=FIRST_COMPLETED)
+    finally:
+        if not call.outcome.done():  # also if a signal interrupted the wait
+            loop.call_soon_threadsafe(call.cancel)
+    error = call.outcome.exception()
+    if cancellation.done():
+        wait(call.thread_work.copy())
+        if isinstance(error, asyncio.CancelledError):
+            raise OutcomeUnknown("the worker cancelled the call") from error
+    return call.outcome.result()
+
+
+class _CoroutineCall:
+    """One run of a coroutine. Its methods run on the loop's thread."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, object], cancellation: Future[None]) -> None:
+        self.outcome = Future[Any]()
+        self.thread_work: set[Future[Any]] = set()
+        self._coroutine = coroutine
+        self._cancellation = cancellation
+        self._task: asyncio.Task[Any] | None = None
+
+    async def run(self) -> None:
+        _thread_work.set(self.thread_work)
         try:
             async with own_query_thread():
-                result = await coroutine
-            outcome.set_result(result)
+                result = await self._run_cancellable()
+            self.outcome.set_result(result)
         except BaseException as error:  # noqa: BLE001 - asyncio would lose the frames of a `CancelledError`
-            outcome.set_exception(error)
+            self.outcome.set_exception(error)
 
-    task = asyncio.run_coroutine_threadsafe(run(), _shared_loop())
-    try:
-        return outcome.result()
-    finally:
-        task.cancel()  # has an effect only if a signal interrupted the wait
+    def cancel(self) -> None:
+        if self._task:
+            self._task.cancel()
+
+    async def _run_cancellable(self) -> object:
+        if self._cancellation.done():
+            self._coroutine.close()
+            raise asyncio.CancelledError
+        self._task = asyncio.current_task()
+        try:
+            return await self._coroutine
+        finally:
+            self._task = None  # a cancellation must not interrupt the cleanup
+
+
+class _TrackingExecutor(ThreadPoolExecutor):
+    """The loop's default executor. It records each call's unfinished work, which a cancellation cannot stop."""
+
+    def submit(self, function: Callable[..., Any], /, *arguments: object, **keywords: object) -> Future[Any]:
+        future = super().submit(function, *arguments, **keywords)
+        unfinished = _thread_work.get(set())
+        unfinished.add(future)
+        future.add_done_callback(unfinished.discard)
+        return future
 
 
 def _shared_loop() -> asyncio.AbstractEventLoop:
     pid = os.getpid()
     if pid not in _loops:
         loop = asyncio.new_event_loop()
+        loop.set_default_executor(_TrackingExecutor(thread_name_prefix="asyncio"))
         if _loops.setdefault(pid, loop) is not loop:  # another thread was first
             loop.close()
         else:

@@ -3,6 +3,7 @@
 import os
 import socket
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import timedelta
 from typing import Literal
 
@@ -29,7 +30,6 @@ def worker_settings(
 ) -> WorkerSettings:
     """Build a step worker's configuration."""
     settings = effective.settings
-    call_limit_s = providers.payment_features(settings).max_calls * settings.call_deadline_s + CALL_GRACE_S
     return WorkerSettings(
         name=name,
         steps=steps,
@@ -46,10 +46,14 @@ def worker_settings(
         policy=policy(settings),
         retry=retries(settings),
         retry_share=settings.retry_share,
-        call_limit=timedelta(seconds=call_limit_s),
-        service_limits=_service_limits(settings) | _step_limits(settings, call_limit_s),
+        call_limit=timedelta(seconds=_call_limit_s(settings)),
+        service_limits=_service_limits(settings) | _step_limits(settings),
         warehouses=warehouses(settings),
     )
+
+
+def _call_limit_s(settings: Settings) -> float:
+    return providers.payment_features(settings).max_calls * settings.call_deadline_s + CALL_GRACE_S
 
 
 def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
@@ -62,14 +66,21 @@ def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
     return limits
 
 
-def _step_limits(settings: Settings, timeout_s: float) -> dict[str, ServiceLimit]:
+def _step_limits(settings: Settings) -> dict[str, ServiceLimit]:
     from orderwright.application.custom_steps.definition import load_steps
 
-    return {
-        dependency_name(name): ServiceLimit(threads=step.concurrency, timeout_s=timeout_s)
-        for name, step in load_steps(settings.custom_steps).items()
-        if step.concurrency
-    }
+    limits = {}
+    for name, step in load_steps(settings.custom_steps).items():
+        timeout_s = step.call_timeout.total_seconds() if step.call_timeout else _call_limit_s(settings)
+        limits[dependency_name(name)] = ServiceLimit(threads=step.concurrency, timeout_s=timeout_s)
+    return limits
+
+
+def worker_breaker_limits(settings: Settings) -> Limits:
+    """Add the duration of each custom step's probes to `breaker_limits`. Other processes may lack the steps' code."""
+    limits = breaker_limits(settings)
+    steps = {name: limit.timeout_s + CALL_GRACE_S for name, limit in _step_limits(settings).items()}
+    return replace(limits, slow_services={**limits.slow_services, **steps})
 
 
 def breaker_limits(settings: Settings) -> Limits:

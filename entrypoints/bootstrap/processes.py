@@ -226,7 +226,7 @@ def _worker_process(
         telemetry.metrics.export_limits(worker.calls.limits)
 
     def apply_settings(effective: EffectiveSettings) -> None:
-        breakers.set_limits(process_config.breaker_limits(effective.settings))
+        breakers.set_limits(process_config.worker_breaker_limits(effective.settings))
         rate_limiter.set_rates(effective.rates)
         worker.apply_settings(process_config.worker_settings(effective, name, settings.steps))
 

@@ -43,10 +43,11 @@ class CustomStepCaller:
         """Create the steps' connection pools, which close with `exit_stack`. Raises `Misconfigured`."""
         pools = {}
         for step in steps.values():
+            timeout_s = step.call_timeout.total_seconds() if step.call_timeout else deadline_s
             for url in {target for target in (step.run, step.undo) if isinstance(target, str)}:
                 origin = "{0.scheme}://{0.netloc}".format(urlsplit(url))
                 try:
-                    pool = ConnectionPool(origin, threads=MAX_CONNECTIONS, deadline_s=deadline_s, headers=step.headers)
+                    pool = ConnectionPool(origin, threads=MAX_CONNECTIONS, deadline_s=timeout_s, headers=step.headers)
                 except (Misconfigured, ValueError) as error:
                     raise Misconfigured(f"custom step {step.name!r}: {error}") from None
                 pools[step.name, url] = pool

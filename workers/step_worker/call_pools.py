@@ -8,6 +8,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 
@@ -33,7 +34,8 @@ class QueuedCall(Struct, frozen=True, kw_only=True):
 class Caller:
     """A thread or greenlet and its current call.
 
-    Only one of `end` and `abandon` returns the call. The code that receives it must deliver the result.
+    Only one of `end` and `abandon` returns the call. The code that receives it must report the result.
+    `cancellation` completes when the current call is cancelled.
     """
 
     def __init__(self) -> None:
@@ -41,10 +43,19 @@ class Caller:
         self._call: Call | None = None
         self.started_at = float("inf")
         self.is_abandoned = False
+        self.cancellation: Future[None] = Future()
 
     def begin(self, call: Call, now: float) -> None:
         with self._lock:
             self._call, self.started_at = call, now
+            if self.cancellation.done():
+                self.cancellation = Future()
+
+    def cancel(self) -> None:
+        """Cancel the coroutines of the current call. Synchronous code continues."""
+        with self._lock:
+            if not self.cancellation.done():
+                self.cancellation.set_result(None)
 
     def end(self) -> Call | None:
         """Finish and return the current call, or return None if it was abandoned."""

@@ -9,8 +9,11 @@ from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.core.jobs import Job, JobKey
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of
+
+EXCLUSIVE_STEPS = frozenset({Step.CUSTOM, Step.UNDO})
+"""These steps have no status lookup, so a job stays claimed until its call has ended, however long that takes."""
 
 
 class ClaimedJobs:

@@ -5,7 +5,9 @@ circuit breaker before each call and reports the result to the breaker afterward
 worker's in-memory queue. In-process fake services never block, so this module calls them without a pool.
 
 Each service client enforces its own timeout. If that timeout fails to end a call, this module stops waiting and reports
-`OutcomeUnknown`. It replaces the stuck thread or greenlet and ignores any later response to that call.
+`OutcomeUnknown`. It cancels the call's coroutine, replaces the stuck thread or greenlet, and ignores any later response.
+For a custom step, only the circuit breaker learns of the timeout at once. The worker gets the response when the call has
+ended. The job stays claimed until then, so no worker can repeat or undo a call that is still running.
 
 The worker process exits, so that it can be restarted, in two cases: too many calls to one service are stuck, or one
 greenlet prevents all other greenlets from running.
@@ -26,12 +28,14 @@ from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
+from orderwright.application.user_calls.cancellation import current_cancellation
 from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
 from orderwright.workers.step_worker import call_pools
+from orderwright.workers.step_worker.claimed_jobs import EXCLUSIVE_STEPS
 from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()
@@ -73,6 +77,7 @@ class CallDispatcher:
       because another worker or an operator may have handled its job since.
     - `encrypt_note`: encrypts the free text in a response. Without it, the text stays in the response, which is suitable
       only for test data.
+    - `on_overdue`: called with a custom step's job when its call exceeds the time limit.
     """
 
     def __init__(  # noqa: PLR0913 - most arguments are optional
@@ -94,7 +99,9 @@ class CallDispatcher:
         lease: Callable[[], int | None] = lambda: 0,
         cooperative_services: frozenset[str] = frozenset(),
         encrypt_note: NoteEncryptor | None = None,
+        on_overdue: Callable[[Job], None] = lambda _job: None,
     ) -> None:
+        self._on_overdue = on_overdue
         self._encrypt_note = encrypt_note
         self._gateways = gateways
         self._deliver = deliver
@@ -173,6 +180,12 @@ class CallDispatcher:
         self._inline_queue.clear()
         return inline + [call for pool in self._pools.values() for call in pool.cancel()]
 
+    def interrupt(self) -> None:
+        """Cancel the coroutines of all running calls, because the worker is giving up their jobs. Thread-safe."""
+        for pool in self._pools.values():
+            for caller in pool.callers():
+                caller.cancel()
+
     def poll(self) -> None:
         """Continue queued inline calls and abandon hung ones. Raises `HungCalls`."""
         self._inline_elapsed_s = 0.0
@@ -227,7 +240,7 @@ class CallDispatcher:
             )
             self._controls = {**self._controls, pool.dependency: control}
         else:
-            pool.resize(min(self._pool_size, self._limit(pool).threads))
+            pool.resize(min(self._pool_size, self._limit(pool).threads or self._pool_size))
 
     def _create_pool(self, dependency: str) -> call_pools.CallPool:
         if self._scheduler and dependency in self._cooperative_services:
@@ -263,17 +276,34 @@ class CallDispatcher:
         try:
             self._admit(dependency, call, lease)
         except Exception as error:  # noqa: BLE001 - classified by the retry policy like every failure
-            if caller.end() is not None:
+            if caller.end() is not None or call.job.key.step in EXCLUSIVE_STEPS:
                 self._deliver(call.job, error)
             return
         started_at = self._clock()
-        response = self._telemetry.trace_call(call, lambda: self._call_service(queued))
-        if caller.end() is not None:
-            elapsed_s = self._clock() - started_at
+        response = self._telemetry.trace_call(call, lambda: self._call_service(queued, caller))
+        elapsed_s = self._clock() - started_at
+        if caller.end() is None:
+            self._deliver_late(call, response)
+        elif isinstance(response, Exception) and caller.cancellation.done():  # this says nothing about the service
+            self._deliver(call.job, OutcomeUnknown("the worker interrupted the call"))
+        else:
             job, response = self._encrypt_message(call, response)
             self._report(dependency, job, response, elapsed_s)
+            self._deliver(job, response)
             if (control := self._controls.get(dependency)) and (pause_s := control.pause_after(response)):
                 run_blocking(lambda: time.sleep(pause_s))
+
+    def _deliver_late(self, call: Call, response: Answer | Exception) -> None:
+        """Deliver the outcome of an abandoned call, if its job has waited for it."""
+        if call.job.key.step not in EXCLUSIVE_STEPS:
+            return
+        if isinstance(response, Exception):
+            self._deliver(call.job, self._timeout_error(self._pools[dependency_of(call.job)]))
+        else:
+            self._deliver(*self._encrypt_message(call, response))
+
+    def _timeout_error(self, pool: call_pools.CallPool) -> OutcomeUnknown:
+        return OutcomeUnknown(f"no response from {pool.dependency} within {self._limit(pool).timeout_s:g} s")
 
     def _admit(self, dependency: str, call: Call, lease: int | None) -> None:
         """Raise unless the call may start. A call rejected here does not use up an attempt."""
@@ -294,9 +324,10 @@ class CallDispatcher:
         if within is not None and self._clock() - queued.at >= within.total_seconds():
             raise Unavailable("the status lookup took so long that the idempotency key may have expired")
 
-    def _call_service(self, queued: call_pools.QueuedCall) -> Answer | Exception:
+    def _call_service(self, queued: call_pools.QueuedCall, caller: call_pools.Caller) -> Answer | Exception:
         call = queued.call
         order_id = call.job.key.order_id
+        token = current_cancellation.set(caller.cancellation)
         try:
             reach("before_call", order_id)
             response: Answer | Exception = self._gateways.call(
@@ -308,6 +339,8 @@ class CallDispatcher:
             reach("after_call_before_commit", order_id)
         except Exception as error:  # noqa: BLE001 - every failure of a call is classified by the retry policy
             return error
+        finally:
+            current_cancellation.reset(token)
         return response
 
     def _encrypt_message(self, call: Call, response: Answer | Exception) -> tuple[Job, Answer | Exception]:
@@ -330,7 +363,6 @@ class CallDispatcher:
             error = response if isinstance(response, Exception) else None
             self._breakers.report(dependency, job, error, 0.0 if job.key.step in UNTIMED_STEPS else elapsed_s)
         self._telemetry.record_call(job, response, elapsed_s)
-        self._deliver(job, response)
 
     def _abandon(self, pool: call_pools.CallPool, caller: call_pools.Caller, now: float) -> None:
         elapsed_s = now - caller.started_at
@@ -339,7 +371,12 @@ class CallDispatcher:
             return  # the call finished in the meantime
         pool.abandon(caller)
         log.error("abandoned a hung call", run=str(call.job.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
-        error = OutcomeUnknown(f"no response from {pool.dependency} within {elapsed_s:.0f} s")
+        error = self._timeout_error(pool)
         self._report(pool.dependency, call.job, error, elapsed_s)
+        caller.cancel()
+        if call.job.key.step in EXCLUSIVE_STEPS:
+            self._on_overdue(call.job)
+        else:
+            self._deliver(call.job, error)
         if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size, pool.size):
             raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

@@ -14,7 +14,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 class ServiceLimit:
     """One service's maximum number of concurrent calls, and the time after which a call is abandoned as hung."""
 
-    threads: int
+    threads: int | None  # None keeps the worker's general limit
     timeout_s: float
 
 

@@ -226,14 +226,15 @@ def test_an_order_that_always_fails_gets_a_dead_letter_that_names_the_step_and_t
     assert Counter(site.calls)["bad0:step:erp:1"] == 3
 
 
-def test_late_calls_name_their_step_and_do_not_end_the_worker_if_they_return(site, monkeypatch):
+def test_late_calls_do_not_end_the_worker_if_they_return(site, monkeypatch):
     monkeypatch.setattr(process_config, "CALL_GRACE_S", 0.5)
     monkeypatch.setattr(service_calls, "MAX_HUNG_PER_SLOT", 2)
     site.start(call_deadline_s=0.1, call_threads=1, retries={"step": {"attempts": 1}})
     for count in (1, 2):
         [order_id] = site.submit(f"late{count}-", "erp", "hangs")
-        assert "no response from step:erp within" in site.await_dead_letters(count)[order_id]["reason"]
+        await_that(lambda: sum(thread.name == "step:erp" for thread in threading.enumerate()) == 2)
         site.gate.set()
+        site.await_delivery([order_id])
         await_that(lambda: sum(thread.name == "step:erp" for thread in threading.enumerate()) == 1)
         site.gate.clear()
     site.await_delivery(site.submit("erp", "erp"))

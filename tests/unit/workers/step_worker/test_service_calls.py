@@ -1,5 +1,6 @@
 """Tests that external calls run concurrently, are isolated by service, and deliver exactly one result each."""
 
+import asyncio
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -9,9 +10,11 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy, RetryTable
+from orderwright.application.user_calls.calls import call_user_code
 from orderwright.domain import outside
-from orderwright.domain.errors import StepPaused, Transient, Unavailable
+from orderwright.domain.errors import OutcomeUnknown, StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
@@ -342,6 +345,40 @@ def test_only_overdue_call_is_abandoned() -> None:
     assert caller.abandon(before=25.0) == void(2)
     assert caller.is_abandoned
     assert caller.end() is None
+
+
+class AsyncGateway:
+    """Calls a coroutine that never returns, as the proxy of a custom adapter would."""
+
+    def __init__(self) -> None:
+        self.started = threading.Event()
+        self.ended = threading.Event()
+
+    def call(self, request: Request, **kwargs: Any) -> Any:
+        return run_blocking(lambda: call_user_code(self._hang, name="void"))
+
+    async def _hang(self) -> None:
+        self.started.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self.ended.set()
+
+
+@pytest.mark.parametrize("end", [CallDispatcher.poll, CallDispatcher.interrupt])
+def test_an_adapters_abandoned_coroutine_is_cancelled_and_has_an_unknown_outcome(
+    recorder: ResultRecorder, make_dispatcher: Callable[..., CallDispatcher], end: Callable[[CallDispatcher], None]
+) -> None:
+    gateway = AsyncGateway()
+    now = [0.0]
+    calls = make_dispatcher(gateway, recorder, threads=1, timeout_s=5.0, clock=lambda: now[0])
+    calls.submit(void(1))
+    await_that(gateway.started.is_set)
+    now[0] = 10.0
+    end(calls)
+    await_that(lambda: gateway.ended.is_set() and recorder.results)
+    assert [type(response) for _, response in recorder.results] == [OutcomeUnknown]
+    calls.close()
 
 
 def test_queued_call_runs_after_last_caller_is_abandoned(

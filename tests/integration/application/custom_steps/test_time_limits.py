@@ -1,0 +1,160 @@
+"""Calls of custom steps that outlast their time limit, their worker's lease or its shutdown, on PostgreSQL."""
+
+import asyncio
+import threading
+from contextlib import ExitStack
+from datetime import timedelta
+
+import pytest
+
+from orderwright import CustomStep, StepResult
+from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.settings.loader import load
+from orderwright.application.stock.commands import ReceiveStock
+from orderwright.domain.process.core.jobs import Step
+from orderwright.entrypoints.bootstrap import Runtime, process_config, processes
+from orderwright.entrypoints.client.client import Client
+from orderwright.infrastructure.gateways.inprocess import StatelessServices
+from tests.kit.orders import order_document
+from tests.kit.waiting import await_that
+
+pytestmark = pytest.mark.process
+
+SETTINGS = {"broker_url": "memory://", "sweep_s": 0.1, "backoff_s": 0.01, "backoff_cap_s": 0.01, "call_threads": 2}
+ORDER = order_document("slow", {"sku": "CUP", "quantity": 1, "amount": 995}, shipping=0, customer_id=None)
+SHORT = timedelta(milliseconds=100)
+LONG = timedelta(minutes=10)
+
+
+class Erp:
+    """Several forms of a call that lasts until `gate` opens."""
+
+    def __init__(self):
+        self.history = []
+        self.gate = threading.Event()
+
+    def blocks(self, order, key):
+        self.history.append("started")
+        self.gate.wait(60)
+        self.history.append("booked")
+        return StepResult.done()
+
+    async def uses_a_thread(self, order, key):
+        return await asyncio.to_thread(self.blocks, order, key)
+
+    async def delays_its_cancellation(self, order, key):
+        booking = asyncio.create_task(self.awaits(order, key))
+        try:
+            return await asyncio.shield(booking)
+        finally:
+            await booking
+
+    async def awaits(self, order, key):
+        self.history.append("started")
+        try:
+            while not self.gate.is_set():  # noqa: ASYNC110 - another thread opens the gate
+                await asyncio.sleep(0.01)
+        except asyncio.CancelledError:
+            self.history.append("cancelled")
+            raise
+        self.history.append("booked")
+        return StepResult.done()
+
+    def undo(self, order, key):
+        self.history.append("undone")
+
+
+class Installation:
+    """Workers with the step `erp`, which only the order `slow` needs."""
+
+    def __init__(self, database, monkeypatch, stack):
+        self.database = database
+        self.monkeypatch = monkeypatch
+        self.stack = stack
+        self.erp = Erp()
+        self.threads = []
+
+    def start(self, run, limit, *, undo=None, **settings):
+        step = CustomStep(
+            "erp",
+            before="allocate",
+            run=run,
+            undo=undo or self.erp.undo,
+            when=lambda order: order.order_id == "slow",
+            call_timeout=limit,
+        )
+        self.monkeypatch.setitem(globals(), "erp", step)
+        self.monkeypatch.setenv("ORDERWRIGHT_DATABASE_URL", self.database)
+        self.monkeypatch.setenv("ORDERWRIGHT_CUSTOM_STEPS", f"{__name__}:erp")
+        self.runtime = self.stack.enter_context(Runtime(load(SETTINGS | settings)[0]))
+        self.store = self.runtime.storage.store()
+        self.client = Client.from_runtime(self.runtime, by="test")
+        self.client.execute(ReceiveStock("MAIN", "CUP", 1000, delivery="D-1"))
+        self.client.submit(ORDER)
+        worker = self.add_worker("first")
+        await_that(lambda: self.erp.history)
+        return worker
+
+    def add_worker(self, name):
+        process = processes.step_worker(self.runtime, name=name, gateways=StatelessServices().gateways())
+        thread = threading.Thread(target=process.run, daemon=True)
+        thread.start()
+        self.threads.append(thread)
+        for action in (lambda: thread.join(30), process.stop, self.erp.gate.set):
+            self.stack.callback(action)
+        return process.worker
+
+    def await_outcome(self, outcome, order_id="slow"):
+        await_that(lambda: self.client.get_order(order_id).outcome == outcome, interval_s=0.05)
+
+    def deliver_another_order(self):
+        """Show that the workers have had time for every job that was due."""
+        self.client.submit(ORDER | {"order_id": "other"})
+        self.await_outcome("delivered", "other")
+
+    def job(self):
+        [job] = [job for job in self.store.runs("slow") if job.key.step is Step.CUSTOM]
+        return job
+
+
+@pytest.fixture
+def site(database, monkeypatch):
+    with ExitStack() as stack:
+        yield Installation(database, monkeypatch, stack)
+
+
+def await_abandonment(worker):
+    await_that(lambda: worker.calls._pools["step:erp"].lost)
+
+
+def test_a_coroutine_is_cancelled_at_its_limit_before_the_next_attempt(site):
+    site.start(site.erp.awaits, SHORT, attempts=2)
+    await_that(site.store.dead_letters, interval_s=0.05)
+    assert site.erp.history == ["started", "cancelled"] * 2
+    assert "no response from step:erp within" in site.store.dead_letters()[0].reason
+
+
+@pytest.mark.parametrize("form", ["blocks", "uses_a_thread", "delays_its_cancellation"])
+def test_no_worker_repeats_or_undoes_a_run_that_is_still_going(site, form):
+    await_abandonment(site.start(getattr(site.erp, form), SHORT))
+    site.add_worker("second")
+    site.client.execute(CancelOrder("slow"))
+    site.deliver_another_order()
+    assert site.erp.history == ["started"]
+    site.erp.gate.set()
+    site.await_outcome("cancelled")
+    assert site.erp.history == ["started", "booked", "undone"]
+
+
+def test_a_late_result_counts(site):
+    await_abandonment(site.start(site.erp.blocks, SHORT, attempts=1))
+    site.erp.gate.set()
+    site.await_outcome("delivered")
+    assert site.erp.history == ["started", "booked"]
+
+
+def test_a_steps_own_limit_replaces_the_general_one_also_for_probes(site):
+    worker = site.start(site.erp.blocks, LONG)
+    settings = worker.loop.settings
+    assert settings.service_limits["step:erp"].timeout_s == 600
+    assert process_config.worker_breaker_limits(site.runtime.settings).slow_services["step:erp"] > 600
