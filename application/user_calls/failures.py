@@ -6,8 +6,12 @@ from traceback import walk_tb
 
 UNPRINTABLE = "(the message cannot be printed)"
 _MAX_EXCEPTIONS = 5
+_MAX_MESSAGE_LENGTH = 2_000
 _FRAMES_AT_EACH_END = 15
 _CALLING_PACKAGES = {"orderwright", "concurrent"}
+
+log_messages = threading.Event()
+"""Set in development, where the log may show the messages of exceptions."""
 
 
 def is_interrupt(error: BaseException) -> bool:
@@ -36,7 +40,10 @@ def type_and_location(error: BaseException) -> str:
 
 
 def format_frames(error: BaseException) -> str:
-    """Format the tracebacks of an exception, its causes and its group's members, without messages, source or values."""
+    """Format the tracebacks of an exception, its causes and its group's members, without source or values.
+
+    The messages appear only in development.
+    """
     errors: list[BaseException] = []
     pending = [error]
     while pending and len(errors) < _MAX_EXCEPTIONS:
@@ -57,4 +64,5 @@ def _format_one(error: BaseException) -> str:
     ]
     if len(frames) > 2 * _FRAMES_AT_EACH_END:
         frames[_FRAMES_AT_EACH_END:-_FRAMES_AT_EACH_END] = ["  ..."]
-    return "\n".join(["Stack frames (most recent call last):", *frames, type(error).__name__])
+    message = f": {message_of(error)[:_MAX_MESSAGE_LENGTH]}" if log_messages.is_set() else ""
+    return "\n".join(["Stack frames (most recent call last):", *frames, type(error).__name__ + message])

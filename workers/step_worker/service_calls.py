@@ -29,6 +29,7 @@ from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
 from orderwright.application.user_calls.cancellation import current_cancellation
+from orderwright.application.user_calls.failures import log_messages
 from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor
@@ -350,6 +351,8 @@ class CallDispatcher:
         response, message = separate_message(response)
         if not message:
             return call.job, response
+        if isinstance(response, Exception) and log_messages.is_set():
+            log.warning("a call failed", order_id=call.job.key.order_id, run=str(call.job.key), reason=message)
         try:
             note = self._encrypt_note(call.customer, message)
         except OrderwrightError:  # the result of the call must be recorded even without its text
