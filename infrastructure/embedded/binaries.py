@@ -17,6 +17,7 @@ import structlog
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded import conda_forge
+from orderwright.infrastructure.embedded.os_account import Account, choose_account
 
 log = structlog.get_logger()
 
@@ -47,19 +48,21 @@ class Binaries:
         return self.directory / "initdb"
 
 
-def find_binaries(for_major: int | None = None) -> Binaries:
-    """Find PostgreSQL binaries. Raises `Misconfigured` if there are none.
+def find_binaries(for_major: int | None = None, *, account: Account | None = None) -> Binaries:
+    """Find PostgreSQL binaries that the server's account can run. Raises `Misconfigured` if there are none.
 
     The first choice is an installed version that matches `for_major`, then the conda-forge download, then any other
     installed version.
     """
-    installed = [binaries for directory in candidates() if (binaries := inspect(directory)) is not None]
+    account = account or choose_account()
+    found = filter(None, map(inspect, candidates(account)))
+    installed = [binaries for binaries in found if account.can_enter(binaries.directory)]
     for binaries in installed:
         if binaries.major == for_major:
             return binaries
     if for_major in {None, conda_forge.MAJOR} and conda_forge.is_available():
         try:
-            return _download()
+            return _download(account)
         except conda_forge.DownloadFailed as error:
             log.warning("PostgreSQL could not be fetched from conda-forge", reason=str(error))
     if not installed:
@@ -67,16 +70,16 @@ def find_binaries(for_major: int | None = None) -> Binaries:
     return installed[0]
 
 
-def _download() -> Binaries:
-    directory = conda_forge.fetch()
+def _download(account: Account) -> Binaries:
+    directory = conda_forge.fetch(account)
     if (binaries := inspect(directory)) is None:
         raise conda_forge.DownloadFailed(f"the binaries in {directory} do not run on this machine")
     return binaries
 
 
-def candidates() -> Iterator[Path]:
+def candidates(account: Account) -> Iterator[Path]:
     """Yield local directories that may contain the binaries, without downloading anything."""
-    if (fetched := conda_forge.installed()) is not None:
+    if (fetched := conda_forge.installed(account)) is not None:
         yield fetched
     yield from filter(None, map(_wheel_directory, WHEELS))
     yield from system_directories()

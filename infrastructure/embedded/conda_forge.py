@@ -1,18 +1,22 @@
 """Download the binaries for the embedded PostgreSQL server from the conda-forge package repository.
 
 The download happens once and requires `pip install 'orderwright[embedded]'`. The files go into the Python environment,
-or into the user's data directory if the environment is not writable.
+or into the user's data directory if the environment is not writable. If the server's account can enter neither, they go
+into /var/cache. They cannot be moved later, because the installation writes its path into the programs.
 """
 
 import asyncio
 import fcntl
 import importlib.util
+import os
 import shutil
 import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
 import structlog
+
+from orderwright.infrastructure.embedded.os_account import Account
 
 log = structlog.get_logger()
 
@@ -21,6 +25,7 @@ MAJOR = 18  # a data directory is tied to one major version
 MIN_VERSION = f"{MAJOR}.6"  # raising this makes every installation download a newer release
 PACKAGE = f"postgresql >={MIN_VERSION},<{MAJOR + 1}"
 INSTALL_PATH = f"share/orderwright/postgresql-{MIN_VERSION}"
+SYSTEM_CACHE = Path("/var/cache/orderwright-embedded")
 DOWNLOAD_TIMEOUT_S = 300.0
 COMPLETE_MARKER = "whole"  # marker file, written when the installation is complete
 
@@ -40,19 +45,18 @@ def install_directories() -> Iterator[Path]:
         yield Path(sysconfig.get_path("data", scheme)) / INSTALL_PATH
 
 
-def installed() -> Path | None:
+def installed(account: Account) -> Path | None:
     """Return the `bin` directory of a completed download, or None."""
-    return next(
-        (directory / "bin" for directory in install_directories() if (directory / COMPLETE_MARKER).exists()), None
-    )
+    complete = (directory for directory in _accessible_directories(account) if (directory / COMPLETE_MARKER).exists())
+    return next((directory / "bin" for directory in complete), None)
 
 
-def fetch() -> Path:
+def fetch(account: Account) -> Path:
     """Download PostgreSQL if necessary and return its `bin` directory. A file lock serializes concurrent calls."""
-    directory = _writable_directory()
+    directory = _writable_directory(account)
     with _lock_path(directory).open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if (existing := installed()) is not None:
+        if (existing := installed(account)) is not None:
             return existing
         log.info("fetching PostgreSQL from conda-forge", path=str(directory))
         shutil.rmtree(directory, ignore_errors=True)  # left by an attempt that was killed
@@ -62,16 +66,34 @@ def fetch() -> Path:
             raise DownloadFailed(f"the download timed out after {DOWNLOAD_TIMEOUT_S:.0f} s") from None
         except Exception as error:  # rattler's exceptions have no common base class
             raise DownloadFailed(" ".join(str(error).split())) from error
+        if account.owner is not None:
+            _make_readable([directory, *directory.rglob("*")])
         (directory / COMPLETE_MARKER).touch()
     return directory / "bin"
 
 
-def _writable_directory() -> Path:
+def _accessible_directories(account: Account) -> Iterator[Path]:
+    yield from filter(account.can_enter, install_directories())
+    if account.owner is not None:
+        yield SYSTEM_CACHE / Path(INSTALL_PATH).name
+
+
+def _make_readable(paths: list[Path]) -> None:
+    """Let the server's account use files and directories that this module created, whatever the umask is."""
+    for path in paths:
+        if not path.is_symlink():
+            path.chmod(0o755 if os.access(path, os.X_OK) else 0o644)
+
+
+def _writable_directory(account: Account) -> Path:
     """Return the first installation directory that can be created."""
     errors = []
-    for directory in install_directories():
+    for directory in _accessible_directories(account):
         try:
+            missing = [parent for parent in directory.parents if not parent.exists()]
             directory.parent.mkdir(parents=True, exist_ok=True)
+            if account.owner is not None:
+                _make_readable(missing)
             _lock_path(directory).touch()
         except OSError as error:
             errors.append(f"{directory.parent}: {error.strerror}")

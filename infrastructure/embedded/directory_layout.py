@@ -8,14 +8,15 @@
     lock          lets only one process at a time start or stop the server
 
 A socket's path must be short. It also must not contain a comma, which PostgreSQL and libpq treat as a list separator.
-If the full path of `run/` breaks either rule, the socket goes in a temporary directory instead.
+If the full path of `run/` breaks either rule, or if the server's account cannot reach it, the socket goes in a
+temporary directory instead.
 """
 
+import errno
 import hashlib
 import json
 import os
 import secrets
-import stat
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -30,6 +31,7 @@ from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
 
 LONGEST_SOCKET_PATH = 103  # the limit on macOS; Linux allows 107 bytes
 LONGEST_SOCKET_NAME = ".s.PGSQL.65535"
+SYSTEM_TEMP = Path("/tmp")  # noqa: S108 - TMPDIR can be private too
 MAX_LOG_BYTES = 10_000_000
 
 
@@ -52,8 +54,9 @@ class Layout:
         return self.directory / "postgres.log"
 
     def create(self) -> None:
+        mode = 0o711 if os.geteuid() == 0 else 0o700  # under root, the server runs as another user
         try:
-            self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+            self.directory.mkdir(parents=True, exist_ok=True, mode=mode)
         except OSError as error:
             raise Misconfigured(f"The directory {self.directory} cannot be used: {error.strerror}.") from error
 
@@ -61,39 +64,39 @@ class Layout:
         """Read the superuser password, generating it on first use."""
         path = self.directory / "password"
         if not path.exists():
-            _write_private(path, secrets.token_urlsafe(24))
+            write_private(path, secrets.token_urlsafe(24))
         return path.read_text(encoding="ascii")
 
     def socket_directory(self, account: Account) -> Path:
         """Create and return a private directory whose path is short enough for a Unix socket."""
-        directory = self._socket_directory_path()
-        directory.mkdir(mode=0o700, exist_ok=True)
-        state = directory.lstat()
-        expected = account.owner[0] if account.owner is not None else os.geteuid()
-        if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
+        directory = next((path for path in self._socket_directories() if account.can_enter(path.parent)), None)
+        if directory is None:
             raise Misconfigured(
-                f"the PostgreSQL socket directory {directory} belongs to another user. Remove that directory, or set "
-                "--data-dir to a different, short path."
+                f"Cannot create the PostgreSQL socket in {self.directory} or in the temporary directory: set TMPDIR "
+                "to a short path without commas that all users can access."
             )
-        account.chown(directory)
-        directory.chmod(0o700)
+        try:
+            _create_private_directory(directory, account)
+        except OSError as error:
+            raise Misconfigured(
+                f"The PostgreSQL socket directory {directory} cannot be used: {error.strerror}. Remove that "
+                "directory, or set --data-dir to a different, short path."
+            ) from error
         return directory
 
     def remove_runtime_directory(self) -> None:
         """Remove the socket directory if it is outside the server's directory."""
-        if (directory := self._socket_directory_path()).parent != self.directory:
-            with suppress(OSError):
-                directory.rmdir()
+        for directory in self._socket_directories():
+            if directory.parent != self.directory:
+                with suppress(OSError):
+                    directory.rmdir()
 
-    def _socket_directory_path(self) -> Path:
+    def _socket_directories(self) -> Iterator[Path]:
         digest = hashlib.sha256(os.fsencode(self.directory)).hexdigest()[:12]
-        for directory in (self.directory / "run", Path(tempfile.gettempdir()) / f"orderwright-{os.geteuid()}-{digest}"):
+        name = f"orderwright-{os.geteuid()}-{digest}"
+        for directory in (self.directory / "run", Path(tempfile.gettempdir(), name), SYSTEM_TEMP / name):
             if len(os.fsencode(directory / LONGEST_SOCKET_NAME)) <= LONGEST_SOCKET_PATH and "," not in str(directory):
-                return directory
-        raise Misconfigured(
-            f"Cannot create the PostgreSQL socket, because the path {self.directory} is too long or contains a "
-            "comma: set --data-dir or TMPDIR to a shorter path without commas."
-        )
+                yield directory
 
     @contextmanager
     def lock(self, *, timeout_s: float) -> Iterator[None]:
@@ -116,7 +119,7 @@ class Layout:
         return process if process is not None and process.started == recorded["started"] else None
 
     def record_owner(self, process: Process) -> None:
-        _write_private(self.directory / "owner.json", json.dumps({"pid": process.pid, "started": process.started}))
+        write_private(self.directory / "owner.json", json.dumps({"pid": process.pid, "started": process.started}))
 
     def clear_owner(self) -> None:
         (self.directory / "owner.json").unlink(missing_ok=True)
@@ -134,10 +137,25 @@ class Layout:
             return None
 
 
-def _write_private(path: Path, text: str) -> None:
+def write_private(path: Path, text: str) -> None:
     """Atomically write a file that only its owner can read."""
     temporary = path.with_suffix(".new")
     temporary.unlink(missing_ok=True)
     with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="ascii") as file:
         file.write(text)
     temporary.replace(path)
+
+
+def _create_private_directory(directory: Path, account: Account) -> None:
+    """Create or reuse a directory of the account. Other users can write to its parent, so follow no link."""
+    directory.mkdir(mode=0o700, exist_ok=True)
+    user, group = account.owner or (os.geteuid(), -1)
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        if os.fstat(descriptor).st_uid not in {user, os.geteuid()}:
+            raise PermissionError(errno.EPERM, "it belongs to another user")
+        os.fchmod(descriptor, 0o700)
+        if account.owner is not None:
+            os.fchown(descriptor, user, group)
+    finally:
+        os.close(descriptor)

@@ -11,7 +11,6 @@ import os
 import re
 import shutil
 import signal
-import stat
 import subprocess
 import time
 from collections.abc import Mapping
@@ -22,7 +21,7 @@ from pathlib import Path
 from orderwright.application.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries
-from orderwright.infrastructure.embedded.directory_layout import Layout
+from orderwright.infrastructure.embedded.directory_layout import Layout, write_private
 from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.postmaster import find_postmaster, find_stale_pid
 
@@ -67,10 +66,12 @@ class Launch:
     account: Account
     settings: Mapping[str, str]
 
-    def arguments(self, socket_directory: Path) -> list[str]:
+    def arguments(self, socket_directory: Path, *, data: Path) -> list[str]:
+        """Build the command. `find_postmaster` recognizes the server by the first -D, and PostgreSQL uses the last."""
+        alias = [] if data == self.layout.data else ["-D", str(data)]
         settings = {"unix_socket_directories": str(socket_directory), **self.settings}
         flags = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
-        return self.account.command(self.binaries.postgres, "-D", self.layout.data, *flags)
+        return self.account.command(self.binaries.postgres, "-D", self.layout.data, *alias, *flags)
 
 
 def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: bool) -> None:
@@ -79,16 +80,12 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir(mode=0o700)
     account.chown(unfinished)
-    if account.owner is not None:
-        # The user `nobody` must be able to traverse this directory.
-        layout.directory.chmod(layout.directory.stat().st_mode | stat.S_IXOTH)
     password = layout.socket_directory(account) / "initdb.password"
-    command = account.command(binaries.initdb, "-D", unfinished, f"--pwfile={password}", *INITDB_FLAGS)
+    flags = [f"--pwfile={password}", *INITDB_FLAGS, *([] if sync else ["--no-sync"])]
     try:
-        password.write_text(layout.password(), encoding="ascii")
-        password.chmod(0o600)
+        write_private(password, layout.password())
         account.chown(password)
-        _run_initdb(account, [*command, *([] if sync else ["--no-sync"])], layout.directory)
+        _run_initdb(account, account.command(binaries.initdb, *flags), unfinished)
     finally:
         password.unlink(missing_ok=True)
     unfinished.chmod(0o700)
@@ -101,18 +98,21 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
         ) from error
 
 
-def _run_initdb(account: Account, command: list[str], directory: Path) -> None:
+def _run_initdb(account: Account, command: list[str], data: Path) -> None:
+    directory = data.parent
     try:
-        result = subprocess.run(
-            command,
-            env=environment(),
-            cwd="/",
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-            **account.process_options(),
-        )
+        with account.access_to(data) as (path, descriptors):
+            result = subprocess.run(
+                [*command, "-D", str(path)],
+                env=environment(),
+                cwd="/",
+                pass_fds=descriptors,
+                capture_output=True,
+                text=True,
+                timeout=120,
+                check=False,
+                **account.process_options(),
+            )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Misconfigured(f"Could not initialize a database in {directory}: {error}.") from error
     if result.returncode != 0:
@@ -145,12 +145,15 @@ def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
     sockets = launch.layout.socket_directory(account)
     socket_lock = sockets / f".s.PGSQL.{launch.settings['port']}.lock"
     socket_lock.unlink(missing_ok=True)  # stale: no other server uses this directory
-    command = launch.arguments(sockets)
     stale_pid = find_stale_pid(launch.layout)
     try:
-        with os.fdopen(os.open(launch.layout.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log:
+        with (
+            os.fdopen(os.open(launch.layout.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log,
+            account.access_to(launch.layout.data) as (data, descriptors),
+        ):
             return subprocess.Popen(
-                command,
+                launch.arguments(sockets, data=data),
+                pass_fds=descriptors,
                 env=environment(stale_pid),
                 cwd="/",
                 stdin=subprocess.DEVNULL,

@@ -17,7 +17,7 @@ class Process:
 
     pid: int
     started: str
-    arguments: tuple[str, ...]
+    command: str  # not split, because `ps` does not show which spaces separate arguments
 
 
 def find_process(pid: int) -> Process | None:
@@ -36,14 +36,14 @@ def _from_proc(pid: int) -> Process | None:
     fields = stat[stat.rindex(")") + 2 :].split()  # the parenthesized name may contain any character
     if fields[0] in "ZX":
         return None
-    return Process(pid=pid, started=fields[19], arguments=tuple(command.rstrip("\0").split("\0")))
+    return Process(pid=pid, started=fields[19], command=command.rstrip("\0").replace("\0", " "))
 
 
 def _from_ps(pid: int) -> Process | None:
     state, started, command = (_ps_column(pid, column) for column in ("stat", "lstart", "command"))
     if not state or state.startswith("Z"):
         return None
-    return Process(pid=pid, started=started, arguments=tuple(command.split()))
+    return Process(pid=pid, started=started, command=command)
 
 
 def _ps_column(pid: int, column: str) -> str:

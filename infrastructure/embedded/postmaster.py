@@ -5,6 +5,7 @@ because PostgreSQL needs it to detect processes left over from a crash.
 """
 
 import os
+import re
 import signal
 from contextlib import suppress
 from dataclasses import dataclass
@@ -67,8 +68,7 @@ def find_stale_pid(layout: Layout) -> int | None:
 
 
 def _serves(process: Process, data: Path) -> bool:
-    names = {Path(argument).name for argument in process.arguments[:1]}
-    return "postgres" in names and str(data) in process.arguments
+    return re.search(rf"(^|/)postgres -D {re.escape(str(data))}( -|$)", process.command) is not None
 
 
 def _lines(path: Path) -> list[str]:

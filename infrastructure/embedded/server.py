@@ -83,6 +83,7 @@ class EmbeddedPostgres:
         self._settings = {**SETTINGS, **({} if durable else NOT_DURABLE), **(settings or {})}
         self._binaries = binaries
         self.owns = False  # whether this instance owns the server, so that `stop` shuts it down
+        self.has_created_data = False
         self._child: Popen[bytes] | None = None
 
     def start(self) -> ServerAddress:
@@ -155,11 +156,13 @@ class EmbeddedPostgres:
         return find_postmaster(self._layout)
 
     def _start(self) -> Postmaster:
-        binaries = self._binaries or find_binaries(self._layout.major())
-        self._check_major_version(binaries)
         account = choose_account(self._layout.data)
+        binaries = self._binaries or find_binaries(self._layout.major(), account=account)
+        self._check_major_version(binaries)
         if self._layout.major() is None:
             make_cluster(self._layout, binaries, account, sync=self._durable)
+            self.has_created_data = True
+        account.take_over(self._layout.data)
         self._layout.rotate_log()
         if self._child is not None:  # wait for a recently killed child to exit, so that it does not remain a zombie
             with suppress(TimeoutExpired):

@@ -75,4 +75,6 @@ def find_data_directory(dsn: str) -> Path | None:
         if not is_local_host(connection.info.host):
             return None
         row = connection.execute(_SQL["data_directory"]).fetchone()
+    if row and row[0].startswith("/proc/self/"):  # a file descriptor of the embedded server, which is in `data_dir`
+        return None
     return Path(row[0]) if row else _DEBIAN_DEFAULT

@@ -4,7 +4,9 @@ import asyncio
 import hashlib
 import io
 import json
+import os
 import shutil
+import subprocess
 import tarfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +18,7 @@ from structlog.testing import capture_logs
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded import binaries, conda_forge
 from orderwright.infrastructure.embedded.binaries import find_binaries
+from orderwright.infrastructure.embedded.os_account import NOBODY, Account
 
 pytest.importorskip("rattler", reason="the extra `embedded` is for Linux with glibc and macOS")
 
@@ -66,6 +69,7 @@ def make_channel(root: Path, version: str) -> str:
 @pytest.fixture
 def machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """Simulate a machine without PostgreSQL and return its system installation directory."""
+    monkeypatch.setattr(binaries, "choose_account", Account)
     monkeypatch.setattr(binaries, "WHEELS", ())
     monkeypatch.setattr(binaries, "SYSTEM_DIRECTORIES", (str(tmp_path / "machine"),))
     monkeypatch.setattr(shutil, "which", lambda _: None)
@@ -141,6 +145,23 @@ def test_downloaded_binaries_that_cannot_run_are_rejected(
     with capture_logs() as logs, pytest.raises(Misconfigured):
         find_binaries()
     assert "do not run on this machine" in logs[-1]["reason"]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
+def test_an_account_that_cannot_enter_the_environment_gets_its_own_download(
+    channel: Path, monkeypatch: pytest.MonkeyPatch, public_directory: Path
+) -> None:
+    monkeypatch.setattr(conda_forge, "SYSTEM_CACHE", public_directory / "cache")
+    nobody = Account(owner=(NOBODY, NOBODY))
+    umask = os.umask(0o077)
+    try:
+        private = find_binaries()
+        public = find_binaries(account=nobody)
+    finally:
+        os.umask(umask)
+    subprocess.run([public.postgres], check=True, **nobody.process_options())
+    shutil.rmtree(channel)
+    assert (find_binaries(), find_binaries(18, account=nobody)) == (private, public)
 
 
 def test_read_only_environment_falls_back_to_the_user_directory(

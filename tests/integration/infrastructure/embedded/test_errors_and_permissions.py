@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -12,7 +13,15 @@ import psycopg
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries, conda_forge, find_binaries, os_account
+from orderwright.infrastructure.embedded import (
+    EmbeddedPostgres,
+    binaries,
+    conda_forge,
+    find_binaries,
+    os_account,
+    pid_lookup,
+)
+from orderwright.infrastructure.postgres.alerts import find_data_directory
 from tests.kit.servers.embedded_tcp import tcp_dsn, tcp_settings
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
@@ -26,17 +35,8 @@ def server(tmp_path: Path) -> Iterator[EmbeddedPostgres]:
     embedded.stop()
 
 
-@pytest.fixture
-def public_directory() -> Iterator[Path]:
-    """Provide a directory that every account can access, unlike `tmp_path`."""
-    directory = Path(tempfile.mkdtemp(prefix="ow-"))
-    directory.chmod(0o755)
-    yield directory
-    shutil.rmtree(directory)
-
-
 def test_missing_postgres_error_lists_installation_options(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(binaries, "candidates", lambda: iter(()))
+    monkeypatch.setattr(binaries, "candidates", lambda _: iter(()))
     monkeypatch.setattr(conda_forge, "is_available", lambda: False)
     with pytest.raises(Misconfigured, match=r"DATABASE_URL.*apt install postgresql.*orderwright\[embedded\]"):
         EmbeddedPostgres(tmp_path / "server").start()
@@ -83,6 +83,15 @@ def test_server_starts_in_a_directory_with_a_comma(public_directory: Path) -> No
         assert connection.execute("SELECT 1").fetchone() == (1,)
 
 
+@pytest.mark.skipif(shutil.which("ps") is None, reason="needs ps")
+def test_server_is_found_in_a_path_with_a_space_without_proc(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(pid_lookup, "PROC", tmp_path / "missing")
+    server = EmbeddedPostgres(tmp_path / "My Projects", durable=False)
+    with server:
+        assert server.status().running
+    assert not (tmp_path / "My Projects/data/postmaster.pid").exists()
+
+
 def test_socket_path_fits_the_macos_limit(public_directory: Path) -> None:
     name = "x" * (104 - len(f"{public_directory}//run/.s.PGSQL.5432"))
     with EmbeddedPostgres(public_directory / name) as address:
@@ -104,10 +113,10 @@ def test_server_files_are_accessible_only_to_their_owner(server: EmbeddedPostgre
     directory = tmp_path / "server"
     assert {
         path.name: path.stat().st_mode & 0o777
-        for path in (directory / "data", directory / "run", directory / "password")
+        for path in (directory / "data", address.socket_directory, directory / "password")
     } == {
         "data": 0o700,
-        "run": 0o700,
+        address.socket_directory.name: 0o700,
         "password": 0o600,
     }
     assert address.password not in repr(address)
@@ -139,9 +148,6 @@ def test_another_account_cannot_reach_the_socket(public_directory: Path) -> None
 def test_root_without_user_namespaces_runs_it_as_nobody(
     monkeypatch: pytest.MonkeyPatch, public_directory: Path
 ) -> None:
-    program = str(find_binaries().postgres)
-    if subprocess.run(["test", "-x", program], user=NOBODY, extra_groups=[], check=False).returncode:
-        pytest.skip("the user `nobody` cannot access the binaries")
     monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
     server = EmbeddedPostgres(public_directory)
     for _ in ("first start", "second start"):
@@ -152,12 +158,55 @@ def test_root_without_user_namespaces_runs_it_as_nobody(
 
 
 @needs_root
-def test_root_without_user_namespaces_gets_an_error_for_an_inaccessible_directory(
-    monkeypatch: pytest.MonkeyPatch, public_directory: Path
+def test_an_unprivileged_server_keeps_its_data_below_a_private_directory(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
-    public_directory.chmod(0o700)
-    with pytest.raises(
-        Misconfigured, match=f"`nobody` cannot access {public_directory}. Choose another data directory"
-    ):
-        EmbeddedPostgres(public_directory / "inner" / "server").start()
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    directory = tmp_path / "My Projects"
+    directory.mkdir(mode=0o700)
+    server = EmbeddedPostgres(directory)
+    with server as address:
+        with psycopg.connect(address.dsn) as connection:
+            connection.execute("CREATE TABLE kept AS SELECT now() AT TIME ZONE 'Europe/Berlin'")
+        assert EmbeddedPostgres(directory).start() == address
+        assert find_data_directory(address.dsn) is None
+        pid = server.status().pid
+        assert pid is not None
+        status = Path(f"/proc/{pid}/status").read_text().splitlines()
+        assert {"Uid:" + f"\t{NOBODY}" * 4, "CapPrm:\t" + "0" * 16} <= set(status)
+        os.kill(pid, signal.SIGKILL)
+        with psycopg.connect(server.start().dsn) as connection:
+            assert connection.execute("SELECT count(*) FROM kept").fetchone() == (1,)
+    assert [path.stat().st_mode & 0o777 for path in (tmp_path, directory)] == [0o700, 0o700]
+    assert not address.socket_directory.exists()
+
+
+@needs_root
+def test_data_that_belongs_to_root_opens_without_user_namespaces(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    with EmbeddedPostgres(tmp_path / "original", durable=False) as address, psycopg.connect(address.dsn) as connection:
+        connection.execute("CREATE TABLE kept AS SELECT 1")
+    copy = shutil.copytree(tmp_path / "original", tmp_path / "copy")
+    (copy / "data/link").symlink_to(copy / "password")
+    monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
+    with EmbeddedPostgres(copy) as address, psycopg.connect(address.dsn) as connection:
+        assert connection.execute("TABLE kept").fetchall() == [(1,)]
+    assert (copy / "password").stat().st_uid == 0
+
+
+@needs_root
+def test_a_private_directory_is_reported_on_a_system_without_proc(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
+    monkeypatch.setattr(os_account, "DESCRIPTORS", tmp_path / "missing")
+    with pytest.raises(Misconfigured, match=r"`nobody` cannot access .* Run Orderwright as an ordinary user"):
+        EmbeddedPostgres(tmp_path / "server").start()
+
+
+def test_a_link_in_place_of_the_socket_directory_is_rejected(public_directory: Path, tmp_path: Path) -> None:
+    (public_directory / "run").symlink_to(tmp_path)
+    with pytest.raises(Misconfigured, match=r"socket directory .* cannot be used"):
+        EmbeddedPostgres(public_directory).start()
