@@ -9,7 +9,10 @@ ARGS ?=
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 # The quick tests rarely wait, and each further process would collect them all again.
 test-unit test: JOBS = auto
-PYTEST = $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
+# The quick tests pull no image unless the user asks for containers.
+test-unit test: SERVERS = ORDERWRIGHT_TEST_SERVERS=$(or $(ORDERWRIGHT_TEST_SERVERS),embedded)
+SERVERS =
+PYTEST = $(SERVERS) $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
 # Exit code 5 means that no test was selected, which happens when ARGS matches only tests of another target.
 OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; }
 GATEWAY_TESTS := tests/integration/infrastructure/gateways

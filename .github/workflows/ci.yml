@@ -35,7 +35,10 @@ jobs:
           - { steps: chaos, python: "3.11" }
     container:
       image: python:${{ matrix.python }}-bookworm
-      options: --init --shm-size=8g # reap the processes that tests kill; keep the test databases in memory
+      # --init reaps the processes that tests kill. The README's commands get an otherwise default container. The other
+      # tests keep their databases in memory, and need user namespaces for pgbouncer, replicas and backups.
+      options: >-
+        --init ${{ contains(fromJSON('["test-slow", "lowest", "chaos"]'), matrix.steps) && '--shm-size=8g --privileged' || '' }}
     steps: &steps
       - uses: actions/checkout@v5
         with:

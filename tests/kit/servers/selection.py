@@ -5,6 +5,8 @@
     embedded     PostgreSQL from the `embedded` extra, and RabbitMQ if it is installed
 
 The first available option is used. ORDERWRIGHT_TEST_SERVERS forces one, and the run fails if it is unavailable.
+`make test` sets it to `embedded` by default.
+
 ORDERWRIGHT_TEST_DATABASE_URL always overrides the PostgreSQL server. The main process selects once and passes the
 result to the xdist workers in the environment. Tests of TLS, clusters and the embedded server always start their own
 servers.

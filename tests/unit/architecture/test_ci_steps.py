@@ -18,7 +18,8 @@ def steps_of(job: str) -> set[str]:
 
 
 def test_an_unknown_step_is_refused_with_the_steps_that_the_workflow_runs() -> None:
-    result = subprocess.run([ROOT / ".ci/run", "--help"], capture_output=True, text=True, timeout=60, check=False)
+    command = ["bash", str(ROOT / ".ci/run"), "--help"]  # a source ZIP can lack the permission to execute
+    result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert result.returncode == 2
     listed = {job: set(names.split()) for job, names in re.findall(r"(\w+) steps: (.*)", result.stderr)}
     assert listed == {job: steps_of(job) for job in JOBS}

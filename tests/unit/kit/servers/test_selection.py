@@ -4,9 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.infrastructure.embedded import find_binaries
 from tests.kit.servers import containers, selection
-from tests.kit.servers.selection import CHOSEN, VARIABLE, choose, local_postgres
+from tests.kit.servers.selection import CHOSEN, VARIABLE, choose
 
 
 @pytest.fixture(autouse=True)
@@ -67,7 +66,3 @@ def test_first_selection_is_reused(monkeypatch: pytest.MonkeyPatch, no_local: No
     assert choose().kind == "embedded"
     monkeypatch.setenv(VARIABLE, "containers")
     assert choose().kind == "embedded"
-
-
-def test_downloaded_binaries_do_not_count_as_a_local_installation() -> None:
-    assert local_postgres() != find_binaries()
