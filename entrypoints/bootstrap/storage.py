@@ -4,7 +4,7 @@ If `database_url` is not set, this module starts an embedded PostgreSQL server i
 the same data directory use that server. The last process to exit stops the server.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING
@@ -63,6 +63,7 @@ class Storage:
         self._settings = settings
         self._exit_stack = exit_stack
         self.max_idle_s = MAX_IDLE_S  # for pools that are polled or that no order needs
+        self.on_created: Callable[[], None] | None = None
         self._shares_pool = False
         self._server: EmbeddedPostgres | None = None
 
@@ -75,6 +76,8 @@ class Storage:
         from orderwright.infrastructure.embedded.shared_server import embedded_server
 
         self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
+        if self._server.has_created_data and self.on_created:
+            self.on_created()
         return self._server.start().dsn
 
     @once
@@ -271,6 +274,14 @@ class Maintenance:
         self.migrations = storage.migrations
         self.projections = storage.projections
         self.restart_embedded_database = storage.restart_embedded
+
+    def on_database_created(self, callback: Callable[[], None]) -> None:
+        """Call `callback` if this runtime creates the embedded database."""
+        self._storage.on_created = callback
+
+    def has_worker(self) -> bool:
+        """Return whether a step worker is running on the database."""
+        return HealthQueries(self._storage.store().pool).has_worker()
 
     def require_schema(self) -> None:
         """Migrate the embedded database. Raises `Misconfigured` if an external one has pending migrations."""

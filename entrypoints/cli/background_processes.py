@@ -88,10 +88,17 @@ def worker(
         str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")
     ] = None,
 ) -> int:
-    """Process orders: claim due jobs, call external services and store the resulting events."""
+    """Process orders: claim due jobs, call external services and store the resulting events.
+
+    If `orderwright dev` is running with the same data directory and database, the worker uses its simulated services.
+    """
     selected_steps = _parse_steps(",".join(steps or ()))
     from orderwright.entrypoints.bootstrap import processes
+    from orderwright.entrypoints.demo.data_directory import shares_dev_database, with_dev_customer_page
 
+    if shares_dev_database(cli.settings):
+        cli.use_dev_simulator()
+        cli.loaded = with_dev_customer_page(cli.settings), cli.loaded[1]
     return serve(
         cli,
         "worker",

@@ -128,7 +128,14 @@ class Cli:
         from orderwright.entrypoints.bootstrap import Runtime
 
         with Runtime(self.settings) as runtime:
+            runtime.maintenance.on_database_created(self._report_new_database)
             yield runtime
+
+    def _report_new_database(self) -> None:
+        self.echo(
+            f"orderwright: created a new, empty database in {self.settings.data_dir.absolute()}. To use an existing "
+            "one, pass --data-dir or set DATABASE_URL."
+        )
 
     def start_logging(self) -> None:
         """Log to standard error: human-readable on a terminal, JSON otherwise.

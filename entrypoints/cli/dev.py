@@ -90,7 +90,7 @@ def dev(  # noqa: PLR0913 - one parameter per option
     customer's page on its own port.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
-    from orderwright.entrypoints.demo.data_directory import lock_dev_directory
+    from orderwright.entrypoints.demo.data_directory import lock_dev_directory, record_dev_database
 
     check_business_rules(cli.settings)
     if port is not None:
@@ -99,6 +99,7 @@ def dev(  # noqa: PLR0913 - one parameter per option
         raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         runtime.gateway.refuse_harmful_simulation()
+        record_dev_database(cli.settings)
         omitted = _omitted_roles(cli, runtime, sync_shops=sync_shops)
         startup = _StartupMonitor(stopper)
         supervisor = Supervisor(
@@ -204,13 +205,24 @@ def _configure_customer_page(settings: "Settings", environment: dict[str, str]) 
 def _start_simulator(cli: Cli, supervisor: Supervisor, stopper: Stopper, behaviour: list[str]) -> str:
     """Start the simulator and return its URL once it is listening."""
     port_file = cli.settings.data_dir / "simulator.port"
-    arguments = ["simulator", "--port-file", str(port_file), "--port", str(free_port()), *behaviour]
+    arguments = ["simulator", "--port-file", str(port_file), "--port", str(_simulator_port(cli.settings)), *behaviour]
     supervisor.start(Child(name="simulator", arguments=arguments, stage=1))
     deadline = time.monotonic() + START_TIMEOUT_S
     while not port_file.exists():
         if stopper.wait(0.05) or time.monotonic() > deadline:
             raise Unavailable("the simulator did not start")
     return f"http://127.0.0.1:{port_file.read_text().strip()}"
+
+
+def _simulator_port(settings: "Settings") -> int:
+    """Prefer the previous port, because a worker that was started separately can outlast a restart of `dev`."""
+    path = settings.data_dir / "simulator.last-port"
+    try:
+        port = free_port(int(path.read_text(encoding="ascii")))
+    except (OSError, ValueError):
+        port = free_port()
+    path.write_text(str(port), encoding="ascii")
+    return port
 
 
 def _environment(cli: Cli) -> dict[str, str]:

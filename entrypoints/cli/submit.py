@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any, BinaryIO
 import typer
 
 from orderwright.application.queries.display_formatting import counted, format_money, spaced
+from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -168,7 +169,22 @@ def _submit(
                 "the read replica may not have these orders yet; to make a later query wait for them, run the query "
                 f"with --min-position {runtime.queries.event_log.head()}"
             )
+        if (report.accepted or report.already_known) and not (report.stopped or report.interrupted):
+            _warn_without_worker(cli, runtime)
     return report
+
+
+def _warn_without_worker(cli: Cli, runtime: "Runtime") -> None:
+    with suppress(StoreUnavailable):  # the orders are stored, so the command has succeeded
+        if runtime.maintenance.has_worker():
+            return
+        if cli.settings.database_url:
+            cli.echo("warning: no worker is running, so orders wait until you start `orderwright run`")
+        else:
+            cli.echo(
+                f"warning: no worker is running on the database in {cli.settings.data_dir.absolute()}, so orders wait "
+                "until you start `orderwright dev` with that data directory"
+            )
 
 
 def _importer(runtime: "Runtime", intake: "Intake", export: "OrderFile", settings: "SubmitSettings") -> "Importer":

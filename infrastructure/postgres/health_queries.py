@@ -57,6 +57,10 @@ class HealthQueries:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes")]
 
+    def has_worker(self) -> bool:
+        """Return whether a step worker is running."""
+        return bool(self._fetch_one("has_worker")[0])
+
     def is_stopped(self) -> bool:
         """Return whether the pipeline has run before, and no process is running now."""
         return bool(self._fetch_one("is_stopped")[0])

@@ -206,6 +206,11 @@ ORDER BY h.name
 -- name: processes
 SELECT h.name FROM holders h WHERE h.expires_at > clock_timestamp() ORDER BY h.name
 
+-- name: has_worker
+-- Only step workers store `shop_code`.
+SELECT EXISTS (
+    SELECT FROM holders h WHERE h.expires_at > clock_timestamp() AND h.shop_code IS NOT NULL AND NOT holder_is_gone(h.id))
+
 -- name: is_stopped
 -- The row of a projector's lease outlasts the process. With etcd, it is in `fences`.
 SELECT NOT EXISTS (SELECT FROM holders h WHERE h.expires_at > clock_timestamp() AND NOT holder_is_gone(h.id))

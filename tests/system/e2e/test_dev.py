@@ -115,3 +115,38 @@ def test_dev_exits_if_run_rejects_the_configuration(standalone: Program) -> None
     assert result.code == 3
     assert "no_such_module" in result.err
     assert "`orderwright run` cannot start" in result.err
+
+
+def test_submit_reports_a_new_database_and_that_no_worker_is_running(standalone: Program) -> None:
+    order_file(standalone.folder / "o.jsonl", 1)
+    submit = ("submit", "o.jsonl", "--json", "--data-dir", "data")
+    first = standalone.call(*submit)
+    assert (first.code, first.json()["accepted"]) == (0, 1)
+    assert f"created a new, empty database in {standalone.folder / 'data'}" in first.err
+    assert "no worker is running" in first.err
+    with standalone.running("projector", "--data-dir", "data"):
+        await_that(lambda: standalone.call("orders", "list", "--json", "--data-dir", "data").json(), within_s=60)
+        second = standalone.call(*submit)
+    assert "created a new" not in second.err
+    assert "no worker is running" in second.err
+
+
+def test_a_worker_joins_dev_only_on_the_same_database(standalone: Program, database: str) -> None:
+    data_dir = ("--data-dir", "data")
+    order_file(standalone.folder / "o.jsonl", 1)
+    port_file = standalone.folder / "data/simulator.port"
+    with standalone.running("dev", "--workers", "1", *data_dir) as dev:
+        dev.await_output("Press Ctrl-C to stop")
+        port = port_file.read_text()
+        other = standalone.call("worker", *data_dir, DATABASE_URL=database)
+        assert other.code != 0
+        assert "payment_service" in other.err
+        with standalone.running("worker", "--name", "joined", *data_dir) as worker:
+            await_that(lambda: "joined" in standalone.call("doctor", "--json", *data_dir).out, within_s=60)
+            assert dev.stop().code == 0
+            assert "no worker is running" not in standalone.call("submit", "o.jsonl", *data_dir).err
+            with standalone.running("dev", "--workers", "1", *data_dir) as restarted:
+                restarted.await_output("Press Ctrl-C to stop")
+                assert port_file.read_text() == port
+                assert worker.stop().code == 0
+                assert restarted.stop().code == 0
