@@ -18,6 +18,7 @@ from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.infrastructure.gateways import http_endpoints, responses
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.gateways.response_classification import parse
 
 PAGE_SIZE = 1000
@@ -40,12 +41,15 @@ def fetch_ledger_pages(
     query = {"since": since.astimezone(UTC).replace(microsecond=0, tzinfo=None).isoformat() + "Z"} if since else {}
     with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
         cursor: str | None = "start"
+        limit = PageLimit("the payment gateway's list of transactions")
         while cursor is not None:
             response = http_endpoints.MOVEMENTS.get(pool, cursor, query)
             if cursor == "start" and response.status in http_endpoints.NOT_OFFERED:
                 raise NoLedger(f"the payment gateway provides no list of transactions (status {response.status})")
             page = parse(response, http_endpoints.MOVEMENTS.response_type)
-            yield [entry.to_domain() for entry in page.movements]
+            entries = [entry.to_domain() for entry in page.movements]
+            limit.count((cursor, *(entry.key for entry in entries)), is_empty=not entries)
+            yield entries
             cursor = page.next
 
 

@@ -18,11 +18,13 @@ from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.gateways.easypost.client import Client
 from orderwright.infrastructure.gateways.easypost.objects import ShipmentList
 from orderwright.infrastructure.gateways.easypost.shipment_body import REFERENCE_KEY_LENGTH
+from orderwright.infrastructure.gateways.pagination import PageLimit
 
 PAGE_SIZE = 40
 """A shipment with the rates of three carriers has about 16 kB, and a response may have 1 MiB."""
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
 CLOCK_MARGIN = timedelta(minutes=10)
+_LIST_NAME = "EasyPost's list of shipments"
 _REFERENCE = re.compile(r"(?P<key>\S+:label:[0-9]+) x(?P<units>[0-9]+)")
 
 
@@ -41,12 +43,14 @@ class ShipmentLinker:
         self._page_size = PAGE_SIZE
         self._lock = threading.Lock()
         self._cursors: dict[tuple[datetime, datetime], str | None] = {}  # None: the period is complete
+        self._limits: dict[tuple[datetime, datetime], PageLimit] = {}
 
     def link_all(self, since: datetime) -> Iterator[ListedCall]:
         """Link and yield every label bought since then."""
         period: tuple[datetime, datetime] = (since, datetime.now(UTC))
         cursor: str | None = ""
         delays = iter(RETRY_DELAYS_S)
+        limit = PageLimit(_LIST_NAME)
         while cursor is not None:
             try:
                 calls, cursor = self._link_page(period, cursor)
@@ -56,6 +60,7 @@ class ShipmentLinker:
                 time.sleep(delay_s)
             else:
                 delays = iter(RETRY_DELAYS_S)
+                limit.count(cursor)
                 yield from calls
 
     def link_next_page(self, since: datetime, until: datetime) -> bool:
@@ -64,7 +69,9 @@ class ShipmentLinker:
         if self._cursors.get(period, "") is not None and self._lock.acquire(blocking=False):
             try:
                 if (cursor := self._cursors.get(period, "")) is not None:
-                    self._cursors[period] = self._link_page(period, cursor)[1]
+                    _, following = self._link_page(period, cursor)
+                    self._limits.setdefault(period, PageLimit(_LIST_NAME)).count(following)
+                    self._cursors[period] = following
             finally:
                 self._lock.release()
         return self._cursors.get(period, "") is None
@@ -77,6 +84,8 @@ class ShipmentLinker:
             **({"before_id": cursor} if cursor else {}),
         }
         page = self._list(query)
+        if page.has_more and not page.shipments:
+            raise Transient("EasyPost announced another page of shipments after an empty one")
         calls = []
         for shipment in page.shipments:
             match, label = _REFERENCE.fullmatch(shipment.reference or ""), shipment.postage_label
@@ -90,7 +99,7 @@ class ShipmentLinker:
             if len(key) < REFERENCE_KEY_LENGTH:  # a longer key is cut off and names no order
                 call = ListedCall(key=key, operation="label", reference=tracking, amount=None, at=label.created_at)
                 calls.append(call)
-        return calls, page.shipments[-1].id if page.has_more and page.shipments else None
+        return calls, page.shipments[-1].id if page.has_more else None
 
     def _list(self, query: dict[str, str]) -> ShipmentList:
         """Read one page. The page size halves, also for later pages, whenever a response exceeds the size limit."""

@@ -20,6 +20,7 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import Incident, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.gateways.response_classification import is_json, retry_after_s
 from orderwright.infrastructure.gateways.stripe.metadata import Installation
 from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Page, Problem, T
@@ -123,10 +124,14 @@ class Client:
                         raise
                     limit //= 2
 
+        page_limit = PageLimit(f"Stripe's list of {path}")
         while True:
             yield (page := read(next_page))
-            if not page.has_more or not page.data:
+            if not page.has_more:
                 return
+            if not page.data:
+                raise Transient(f"Stripe announced another page of {path} after an empty one")
+            page_limit.count(page.data[-1].id)
             params["starting_after"] = page.data[-1].id
 
     def close(self) -> None:

@@ -19,6 +19,7 @@ from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.gateways.response_classification import retry_after_s
 from orderwright.infrastructure.shops.platform import ShopContext
 
@@ -145,13 +146,15 @@ class Client:
         """Yield all pages of a search. At the paging limit, `resume` returns the search that continues after a page."""
         after = None
         count = 0
+        limit = PageLimit("Shopify's list")
         while True:
             page = self.call(query, Page[object], {"search": search or None, "after": after, **variables})
             nodes = _valid_nodes(page.nodes, node)
             yield nodes
             if not page.page_info.has_next_page:
                 return
-            after = next_cursor(page.page_info, after)
+            after = next_cursor(page.page_info)
+            limit.count((search, after), is_empty=not page.nodes)
             count += len(page.nodes)
             if count >= MAX_PAGED_OBJECTS and nodes:
                 resumed = resume(nodes)
@@ -226,9 +229,9 @@ def parse(value: object, expected: type[T]) -> T:
         raise OutcomeUnknown(f"Shopify's response is invalid at {place[1] if place else '$'}") from None
 
 
-def next_cursor(page: PageInfo, previous: str | None) -> str:
-    if not page.end_cursor or page.end_cursor == previous:
-        raise OutcomeUnknown("Shopify announced another page without a new cursor")
+def next_cursor(page: PageInfo) -> str:
+    if not page.end_cursor:
+        raise OutcomeUnknown("Shopify announced another page without a cursor")
     return page.end_cursor
 
 

@@ -10,10 +10,12 @@ from typing import Any, NamedTuple
 from orderwright.application.imports.shopify_graphql import ORDER_GID
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.infrastructure.gateways.connection import is_body_too_large
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.shops.shopify.client import MAX_COST, PAGE_INFO, Client, Page, next_cursor, parse
 
 Json = dict[str, Any]
 
+_MAX_CONNECTION_PAGES = 1000
 _FIRST_BATCH = 5
 _MAX_BATCH = 25  # keeps a response well below the size limit of the connection pool
 
@@ -146,8 +148,10 @@ def _add_pages(client: Client, order: Json) -> bool:
 def _extend(client: Client, owner: Json, connection: _Connection) -> bool:
     page, after = parse(owner.get(connection.name), Page[Json]), None
     nodes = list(page.nodes)
+    limit = PageLimit(f"Shopify's list of {connection.name}", max_pages=_MAX_CONNECTION_PAGES)
     while page.page_info.has_next_page:
-        after = next_cursor(page.page_info, after)
+        after = next_cursor(page.page_info)
+        limit.count(after)
         variables = {"id": owner.get("id"), "after": after}
         page = parse(client.call(connection.next_page_query(), Json, variables).get(connection.name), Page[Json])
         nodes += page.nodes

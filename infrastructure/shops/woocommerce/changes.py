@@ -7,6 +7,7 @@ from itertools import islice
 
 from orderwright.application.shops.api import ChangePage
 from orderwright.domain.errors import Transient
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.shops.woocommerce.client import PAGE_SIZE, Client, Page
 from orderwright.infrastructure.shops.woocommerce.snapshots import modified_at
 
@@ -40,7 +41,9 @@ def _scan(client: Client, status: str, start: datetime, page: Page) -> Iterator[
     The sort order alone could hide orders: the posts storage sorts by local time, which repeats an hour in autumn, and
     an order can change after the shop has sorted it.
     """
+    limit = PageLimit("the shop's list of changed orders")
     while page.has_more:
+        limit.count(start)
         end = max(map(modified_at, page.items), default=start - _SECOND)
         if end < start:
             raise Transient("the shop does not filter orders by modification time; use WooCommerce 5.8 or later")

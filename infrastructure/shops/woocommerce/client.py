@@ -19,6 +19,7 @@ from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.gateways.response_classification import retry_after_s
 from orderwright.infrastructure.shops.platform import ShopContext
 
@@ -117,6 +118,7 @@ class Client:
         """
         offset = last_id = 0
         size = PAGE_SIZE
+        limit = PageLimit(f"the shop's list of {path[1:]}")
         while True:
             try:
                 page = self.page(path, offset, size, orderby="id", order="asc", **query)
@@ -133,6 +135,7 @@ class Client:
                 return
             if len(page.items) < 2:
                 raise Transient(f"the shop counts more {path[1:]} than it lists; check the rights of the key's user")
+            limit.count((page.items[0]["id"], page.items[-1]["id"]))
             offset, last_id = offset + len(page.items) - 1, max(last_id, page.items[-1]["id"])
 
     def all(self, path: str, **query: object) -> Iterator[Resource]:
