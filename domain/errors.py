@@ -174,6 +174,10 @@ class Incident(Poison):
     """The service's result contradicts the request, for example in the amount. An operator must investigate."""
 
 
+class InvalidResult(Incident):
+    """A custom adapter returned a value that the pipeline cannot use. The request may have taken effect."""
+
+
 @dataclass
 class UndecodableMessage(Poison):
     """A message body could not be decoded."""

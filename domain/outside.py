@@ -10,7 +10,7 @@ adapter raises an exception from `domain.errors`: `Unavailable` (request not del
 """
 
 from datetime import datetime, timedelta
-from typing import Literal, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 
 from msgspec import Struct
 
@@ -27,7 +27,7 @@ class AssessRisk(Struct, frozen=True, kw_only=True):
 
     key: str
     order_id: str
-    person: Sealed | Person
+    person: Person
     total: Money
     country: str
 
@@ -267,7 +267,7 @@ class BuyLabel(Struct, frozen=True, kw_only=True):
     key: str
     fulfillment_id: str
     warehouse: str
-    person: Sealed | Person
+    person: Person
     units: int
     service: str = "standard"
     items: tuple[ParcelItem, ...] = ()
@@ -346,14 +346,14 @@ class LabelRefunded(Struct, frozen=True, kw_only=True):
 
 
 class HandOverParcel(Struct, frozen=True, kw_only=True):
-    """Request that the carrier accept a parcel. The goods count as shipped from its acceptance scan."""
+    """Request that the carrier accept a parcel now. The goods count as shipped once it has accepted."""
 
     key: str
     tracking: str
 
 
 class ParcelAccepted(Struct, frozen=True, kw_only=True):
-    """The carrier's acceptance scan."""
+    """The carrier's confirmation that it has the parcel."""
 
     scan_id: str
     at: datetime
@@ -371,7 +371,7 @@ class PickParcel(Struct, frozen=True, kw_only=True):
     key: str
     fulfillment_id: str
     warehouse: str
-    person: Sealed | Person
+    person: Person
     units: tuple[Units, ...]
     service: str
     tracking: str
@@ -454,7 +454,7 @@ class NotifyCustomer(Struct, frozen=True, kw_only=True):
 
     key: str
     order_id: str
-    person: Sealed | Person
+    person: Person
     template: str
     facts: tuple[tuple[str, str], ...] = ()
     label_key: str = ""
@@ -650,7 +650,7 @@ class PaymentReader(Protocol):
 
 
 class Carrier(Protocol):
-    """A shipping carrier that sells labels and accepts and tracks parcels."""
+    """A shipping carrier that sells labels and tracks parcels."""
 
     def buy_label(self, request: BuyLabel) -> LabelBought | Refused | Pending:
         """Buy a shipping label."""
@@ -658,8 +658,13 @@ class Carrier(Protocol):
     def refund_label(self, request: RefundLabel) -> LabelRefunded | Refused | Pending:
         """Refund an unused label."""
 
-    def hand_over(self, request: HandOverParcel) -> ParcelAccepted | Refused | Pending:
-        """Ask the carrier to accept a parcel."""
+    if not TYPE_CHECKING:  # a protocol has no other way to make a method optional
+
+        def hand_over(self, request: HandOverParcel) -> ParcelAccepted | Refused | Pending:
+            """Ask the carrier to accept a parcel now. This method is optional; without it, set `warehouse_service`.
+
+            Omit it if the carrier accepts a parcel only at its first scan, because a cancellation waits for the answer.
+            """
 
     def track(self, request: TrackParcel) -> ParcelStatus:
         """Return a parcel's tracking status."""

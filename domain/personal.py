@@ -8,7 +8,7 @@ Destroying a customer's key makes that customer's personal data permanently unre
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Protocol
+from typing import Protocol, cast
 
 from msgspec import Struct
 
@@ -81,6 +81,11 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
         """Return the names, companies and phone number, by which staff can find the order."""
         companies = [address.company for address in (self.ship_to, self.bill_to) if address]
         return tuple(filter(None, (*self.names(), *companies, self.phone)))
+
+
+def decrypted_on_send(person: Sealed) -> Person:
+    """Put encrypted data in a request, whose type describes what the adapter receives after the worker decrypts it."""
+    return cast("Person", person)
 
 
 def require_decrypted(person: Person | Sealed) -> Person:

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped, Observation
 from orderwright.application.ports.shipping_labels import RateSurvey
 from orderwright.domain import outside
-from orderwright.domain.errors import Poison, Transient, Unavailable
+from orderwright.domain.errors import InvalidResult, Poison, Transient, Unavailable
+from orderwright.domain.outside_results import check_shipment_status
 from orderwright.domain.shipping import ParcelItem
 
 _FILE_SIGNATURES = {
@@ -43,8 +44,21 @@ def _refund_request(runner: CheckRunner, tracking: str) -> outside.RefundLabel:
 
 def _handover_request(runner: CheckRunner, tracking: str) -> outside.HandOverParcel:
     if not runner.hands_over:
-        raise CheckSkipped("warehouse_service is set, so Orderwright does not hand parcels over to the carrier")
+        raise CheckSkipped("applies only if the carrier has `hand_over` and warehouse_service is not set")
     return outside.HandOverParcel(key=f"{runner.new_order_id()}+1:scan:1", tracking=tracking)
+
+
+def _hand_over(runner: CheckRunner, tracking: str) -> outside.ParcelAccepted:
+    request = _handover_request(runner, tracking)
+    try:
+        accepted = runner.expect(request, outside.ParcelAccepted)
+    except CheckFailed as failure:
+        if not failure.is_pending:
+            raise
+        advice = "if the carrier accepts a parcel only at its first scan, omit `hand_over` and set warehouse_service"
+        raise CheckFailed(f"{failure.expected}; {advice}", failure.actual) from None
+    runner.expect_next_key_unknown(request)
+    return accepted
 
 
 def _check_purchase(runner: CheckRunner) -> None:
@@ -83,13 +97,13 @@ def _check_refund(runner: CheckRunner) -> None:
 
 def _check_tracking(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
-    runner.expect(outside.TrackParcel(tracking=tracking), outside.ParcelStatus)
+    _hand_over(runner, tracking)
+    check_shipment_status(runner.expect(outside.TrackParcel(tracking=tracking), outside.ParcelStatus))
 
 
 def _check_duplicate_handover(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    first = runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
+    first = _hand_over(runner, tracking)
     runner.expect_same(_handover_request(runner, tracking), first)
 
 
@@ -101,14 +115,14 @@ def _check_handover_after_refund(runner: CheckRunner) -> None:
 
 def _check_refund_after_handover(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
+    _hand_over(runner, tracking)
     runner.expect_refused(_refund_request(runner, tracking), "the parcel has shipped")
 
 
 def _check_unknown_parcel(runner: CheckRunner) -> None:
     try:
         status = runner.service.call(outside.TrackParcel(tracking=runner.new_order_id()), inquire_first=False)
-    except Unavailable:
+    except (Unavailable, InvalidResult):
         raise
     except (Poison, Transient):
         return

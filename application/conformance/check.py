@@ -14,7 +14,15 @@ from uuid import uuid4
 from msgspec import Struct, structs
 
 from orderwright.domain import outside
-from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.errors import (
+    InvalidResult,
+    Misconfigured,
+    OutcomeUnknown,
+    Poison,
+    RateLimited,
+    Transient,
+    Unavailable,
+)
 from orderwright.domain.outside_text import ExplainedPending, ExplainedRefusal
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money, Units
@@ -59,6 +67,7 @@ class CheckFailed(Exception):
 
     def __init__(self, expected: str, actual: object) -> None:
         self.expected = expected
+        self.is_pending = isinstance(actual, outside.Pending)
         self.actual = describe(actual)
         super().__init__(f"expected {self.expected}, got {self.actual}")
 
@@ -87,7 +96,8 @@ class CheckRunner:
         declined: A payment token that the gateway declines.
         sku: A SKU that the warehouse has in stock.
         one_capture: Whether the settings allow only one capture per authorization.
-        hands_over: Whether the settings make the pipeline hand parcels over to the carrier.
+        hands_over: Whether the pipeline hands parcels over to the carrier.
+        looks_up_keys: Whether recovery relies on the status lookup, because the adapter has no history of calls.
         warehouse: The sender of labels, and the warehouse of picks.
         buys_labels: Whether that warehouse buys its labels.
         ship_to: The address of the test customer.
@@ -110,6 +120,7 @@ class CheckRunner:
     buys_labels: bool = False
     test_payment: Callable[[Money, bool], str | None] | None = None
     reads_checkouts: bool = False
+    looks_up_keys: bool = True
 
     def new_order_id(self) -> str:
         """Return a new, unique order ID."""
@@ -143,14 +154,24 @@ class CheckRunner:
             raise CheckFailed(f"the same response again, {describe(first)}", repeated)
 
     def expect_known(self, request: outside.Request, first: outside.Answer) -> None:
-        """Assert that a status lookup returns the first response."""
+        """Assert that a status lookup returns the first response, and only for the request's own key."""
         if (recorded := self.service.inquire(request)) != first:
             raise CheckFailed(f"the original response, {describe(first)}", recorded)
+        self.expect_next_key_unknown(request)
+
+    def expect_next_key_unknown(self, sent: outside.Request) -> None:
+        """Assert that a lookup does not answer from the state of the payment or parcel. Recovery tries the next keys."""
+        if self.looks_up_keys and isinstance(
+            sent, outside.PaymentRequest | outside.ParcelRequest | outside.PickRequest
+        ):
+            series, _, ordinal = sent.key.rpartition(":")
+            self.expect_unknown(structs.replace(sent, key=f"{series}:{int(ordinal) + 1}"))
 
     def expect_unknown(self, request: outside.Request) -> None:
         """Assert that a status lookup reports the idempotency key as unknown."""
         if (recorded := self.service.inquire(request)) is not None:
-            raise CheckFailed("an unknown-key response (404 unknown_key, or None)", recorded)
+            key = f"the {type(request).__name__} key that was never sent"
+            raise CheckFailed(f"an unknown-key response (404 unknown_key, or None) for {key}", recorded)
 
     def expect_refused(self, request: outside.Request, reason: str) -> None:
         """Assert that the response is `Refused`. The pipeline can continue from that, but not from an error."""
@@ -161,6 +182,8 @@ class CheckRunner:
         """Assert that an invalid request fails. The pipeline never sends one, so a permanent error also passes."""
         try:
             response = self._await_final_response(request)
+        except InvalidResult:
+            raise
         except Poison:
             return
         if not isinstance(response, outside.Refused):
@@ -170,6 +193,8 @@ class CheckRunner:
         """Assert that reusing an idempotency key for a different request raises a permanent error."""
         try:
             response = self._await_final_response(request)
+        except InvalidResult:
+            raise
         except Poison:
             return
         raise CheckFailed("an error, because the idempotency key was reused (409 key_reused, or Incident)", response)

@@ -178,6 +178,7 @@ def _check_idempotent_refund(runner: CheckRunner) -> None:
         raise CheckFailed(f"the requested amount, 600 {runner.currency} (minor units)", refunded)
     for _ in range(2):
         runner.expect_same(request, refunded)
+    runner.expect_next_key_unknown(request)
 
 
 def _check_refund_limit(runner: CheckRunner) -> None:

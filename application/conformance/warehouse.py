@@ -49,6 +49,7 @@ def _check_cancellation(runner: CheckRunner) -> None:
     reference = _create_pick(runner)
     request = _cancel_request(runner, reference)
     response = runner.send(request)
+    runner.expect_next_key_unknown(request)
     if isinstance(response, outside.PickStoodDown):
         runner.expect_same(request, response)
         return

@@ -22,6 +22,7 @@ from orderwright.domain.process import OrderView, Policy
 
 MAX_CANDIDATES = 1000
 MAX_LISTED = 5
+LATE_HANDOVER_S = 86_400
 RECENT_LIMIT = 50_000
 
 
@@ -38,8 +39,7 @@ def examine(
         yield Finding.ok("orders", why, promise="P26")
     yield _open_authorizations(diagnosis, None if verify_all else RECENT_LIMIT)
     yield _stale_tracking(diagnosis.stalled_parcels(MAX_LISTED + 1, silence_s))
-    if late := diagnosis.late_picks(MAX_LISTED + 1):
-        yield _late(late)
+    yield from _late_parcels(diagnosis)
 
 
 def audit_all(
@@ -105,13 +105,23 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
     return Finding.warn("parcels under way", f"no recent tracking update for {listed}", fix=fix)
 
 
-def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
-    listed = _first_few([f"{decode_id(order)} parcel {number}" for order, number, _ in picks])
-    fix = (
-        "list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
-        "parcels that customers have not collected"
-    )
-    return Finding.warn("late parcels", f"overdue at the warehouse: {listed}", fix=fix)
+def _late_parcels(diagnosis: OrderDiagnosis) -> Iterator[Finding]:
+    """Yield at most one finding, because alerts identify a finding by the name of its check."""
+    problems = []
+    fixes = []
+    if picks := diagnosis.late_picks(MAX_LISTED + 1):
+        listed = _first_few([f"{decode_id(order)} parcel {number}" for order, number, _ in picks])
+        problems.append(f"overdue at the warehouse: {listed}")
+        fixes.append(
+            "list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
+            "parcels that customers have not collected"
+        )
+    if handovers := diagnosis.late_handovers(MAX_LISTED + 1, LATE_HANDOVER_S):
+        listed = _first_few([f"{decode_id(order)} parcel {number}" for order, number in handovers])
+        problems.append(f"not accepted by the carrier: {listed}")
+        fixes.append("ask the carrier; if it accepts parcels only at their first scan, set warehouse_service")
+    if problems:
+        yield Finding.warn("late parcels", "; ".join(problems), fix="; ".join(fixes))
 
 
 def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Finding:

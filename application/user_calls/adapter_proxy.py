@@ -1,4 +1,4 @@
-"""Wrap a custom adapter, so that every call of one of its methods goes through `call_user_code`."""
+"""Wrap a custom adapter, so that every call of a method goes through `call_user_code` and has its result checked."""
 
 from functools import partial, wraps
 from inspect import getattr_static, isroutine
@@ -6,6 +6,7 @@ from typing import Any
 
 from orderwright.application.user_calls.calls import call_user_code
 from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.outside_results import check_result, result_type
 
 
 class AdapterProxy:
@@ -23,9 +24,13 @@ class AdapterProxy:
         if not (isroutine(attribute) or isinstance(attribute, partial)):
             return attribute
         label = f"{type(self.__wrapped__).__name__}.{name}"
+        declared = result_type(name)
 
         @wraps(attribute)
         def call(*arguments: object, **keywords: object) -> object:
-            return call_user_code(partial(attribute, *arguments, **keywords), name=label, expected=OrderwrightError)
+            result = call_user_code(partial(attribute, *arguments, **keywords), name=label, expected=OrderwrightError)
+            if declared is not None:
+                check_result(result, declared, method=label)
+            return result
 
         return call

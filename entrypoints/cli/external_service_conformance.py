@@ -119,7 +119,8 @@ def check(  # noqa: PLR0913 - one parameter per option
             sku=parse_id(sku, "--sku"),
             email=email,
             one_capture=cli.settings.one_capture,
-            hands_over="" in cli.settings.warehouse_services,
+            hands_over="" in cli.settings.warehouse_services and gateway.can_hand_over(),
+            looks_up_keys=not gateway.has_payment_history(),
             warehouse=(warehouse or "MAIN") if name == "warehouse" else origin,
             buys_labels=any(item.buys_labels for item in cli.settings.warehouses if item.id == warehouse),
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic

@@ -21,7 +21,7 @@ from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, LabelWithFiles, form_key
-from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
+from orderwright.domain.errors import Incident, InvalidResult, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     Answer,
     AssessRisk,
@@ -293,6 +293,8 @@ def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustome
     """
     try:
         return send(request)
+    except InvalidResult:
+        raise  # this email may have been sent
     except Incident:
         digest = sha256(dict(request.facts)["status_url"].encode()).hexdigest()[:8]
         return send(replace(request, key=f"{request.key}:{digest}"))

@@ -22,7 +22,7 @@ from orderwright.infrastructure.gateways.provider import (
     ProductNames,
     ProviderDescription,
 )
-from orderwright.infrastructure.gateways.router import GatewayRouter
+from orderwright.infrastructure.gateways.router import GatewayRouter, handover_method
 
 HTTP_MAX_CONCURRENCY = 256
 SYNC_REQUIRED = (
@@ -77,7 +77,7 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
     services = Services(AdapterContext(settings.model_copy(update={"allow_simulated": (name,)}), exit_stack))
     ports: dict[str, Callable[[], Any]] = {
         "payment": services.payments,
-        "carrier": services.carrier,
+        "carrier": lambda: services.carrier(ships_parcels=False),
         "mail": services.notifier,
         "risk": services.risk,
         "warehouse": services.warehouse,
@@ -129,11 +129,13 @@ class Services:
             require_payment_sync(provider, gateway, self._settings)
         return _checkout_payments(gateway, self._context) if providers.reads_encrypted_tokens(self._settings) else None
 
-    def carrier(self) -> outside.Carrier:
-        """Build the carrier adapter."""
+    def carrier(self, *, ships_parcels: bool = True) -> outside.Carrier:
+        """Build the carrier adapter. With `ships_parcels`, the carrier or a warehouse must be able to ship them."""
         carrier: outside.Carrier = self._adapter(
             "carrier", http.HttpCarrier, {"manual": offline_adapters.ManualLabelCarrier}
         )
+        if ships_parcels and (provider := providers.load("carrier", self._settings)):
+            require_parcel_sender(provider, carrier, self._settings)
         return carrier
 
     def notifier(self) -> outside.Notifier:
@@ -223,6 +225,15 @@ def require_payment_sync(provider: ProviderDescription, gateway: object, setting
         )
     if not (settings.sync_payments or provider.payments.reports_state):
         raise Misconfigured(SYNC_REQUIRED)
+
+
+def require_parcel_sender(provider: ProviderDescription, adapter: object, settings: Settings) -> None:
+    """Raise `Misconfigured` if the workers would hand parcels over to a carrier that only sells labels."""
+    if provider.service == "carrier" and "" in settings.warehouse_services and handover_method(adapter) is None:
+        raise Misconfigured(
+            f"`warehouse_service` is required with {settings.carrier_service}, which only sells labels (it has no "
+            '`hand_over`). Set it to "manual" if your staff ship the parcels, or to the URL of your warehouse\'s service'
+        )
 
 
 def _checkout_payments(gateway: object, context: AdapterContext) -> CheckoutPayments | None:

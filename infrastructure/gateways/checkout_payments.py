@@ -16,7 +16,7 @@ from typing import TypeVar
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
-from orderwright.domain.errors import OutcomeUnknown, Poison, StoreUnavailable, Transient, Unavailable
+from orderwright.domain.errors import InvalidResult, OutcomeUnknown, Poison, StoreUnavailable, Transient, Unavailable
 
 T = TypeVar("T")
 
@@ -97,7 +97,7 @@ class CheckoutPayments:
         if prefixes is None:
             try:
                 return self.read_token(request.order_id, token) if request.is_abandoned else None
-            except (Transient, UnreturnedPayment):
+            except (InvalidResult, Transient, UnreturnedPayment):
                 raise
             except Exception:  # noqa: BLE001 - the adapter may accept only its own references, and may quote the token
                 return None

@@ -1,27 +1,33 @@
 """Import the provider that a setting names as `package.module:name`, and describe it like a built-in one."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import datetime
 from functools import partial
+from numbers import Number
 from typing import Any
 from uuid import uuid4
 
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
-from orderwright.application.ports.providers import Options, Provider, Service, Webhook, WebhookParser
+from orderwright.application.ports.providers import Options, PaymentListing, Provider, Service, Webhook, WebhookParser
 from orderwright.application.settings.startup_settings import PROVIDER_NAME, Settings
 from orderwright.application.user_calls.adapter_proxy import AdapterProxy
 from orderwright.application.user_calls.calls import call_user_code
 from orderwright.application.user_code import import_object
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, UndecodableMessage
+from orderwright.domain.outside_results import check_result
+from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.domain.streams import order_of_key
 from orderwright.domain.values import Money
+from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.gateways.provider import AdapterContext, EventParser, ProviderDescription
 
 log = get_logger()
 
 _MAX_ID_LENGTH = 1000
+_LISTED_PAYMENT = {"reference": str, "currency": str, "captured": Number, "refunded": Number}
 
 
 def describe(service: Service, path: str) -> ProviderDescription:
@@ -56,10 +62,40 @@ def describe(service: Service, path: str) -> ProviderDescription:
         validate=partial(_validate, declared.validate) if declared.validate else None,
         webhooks=webhooks,
         initial_settings={"sync_payments": True} if declared.checkout_prefixes or declared.listing else {},
-        listing=partial(_with_own_adapter, declared.listing) if declared.listing else None,
+        listing=partial(_CheckedListing, declared.listing) if declared.listing else None,
         test_payment=partial(_with_own_adapter, declared.test_payment) if declared.test_payment else None,
         may_share_adapter=declared is not target,
     )
+
+
+class _CheckedListing:
+    """A custom `PaymentListing` whose results are checked and whose lists end."""
+
+    def __init__(self, listing: Callable[[Any], PaymentListing], proxy: AdapterProxy) -> None:
+        self._listing = listing(proxy.__wrapped__)
+        self._name = type(self._listing).__name__
+
+    def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
+        return _checked_pages(self._listing.pages(since), f"{self._name}.pages")
+
+    def changed_pages(self, since: datetime, references: Collection[str]) -> Iterator[Sequence[ProviderPayment]]:
+        return _checked_pages(self._listing.changed_pages(since, references), f"{self._name}.changed_pages")
+
+    def get(self, reference: str) -> ProviderPayment | None:
+        payment = self._listing.get(reference)
+        if payment:
+            check_result(payment, _LISTED_PAYMENT, method=f"{self._name}.get")
+        return payment
+
+
+def _checked_pages(pages: Iterable[Sequence[ProviderPayment]], method: str) -> Iterator[Sequence[ProviderPayment]]:
+    check_result(pages, Iterable, method=method)
+    limit = PageLimit(method)
+    for page in pages:
+        check_result(page, Collection, method=method)
+        check_result(page, [_LISTED_PAYMENT], method=method)
+        limit.count(tuple(payment.reference for payment in page) or None, is_empty=not page)
+        yield page
 
 
 @contextmanager

@@ -13,7 +13,12 @@ from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
 from orderwright.infrastructure.gateways import providers
-from orderwright.infrastructure.gateways.adapter_selection import SYNC_REQUIRED, auth_headers, require_payment_sync
+from orderwright.infrastructure.gateways.adapter_selection import (
+    SYNC_REQUIRED,
+    auth_headers,
+    require_parcel_sender,
+    require_payment_sync,
+)
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http_endpoints import NO_HEALTH_CHECK
 from orderwright.infrastructure.gateways.provider import AdapterContext, ProviderDescription
@@ -135,6 +140,7 @@ def _check_provider(
     with _temporary_adapter(provider, settings) as adapter:
         service_mode = mode_of(adapter)
         require_payment_sync(provider, adapter, settings)
+        require_parcel_sender(provider, adapter, settings)
         if problem := provider.check(adapter, settings):
             return ServiceHealth(provider.service, choice, error=problem)
         warning = provider.permissions(adapter) if permissions and provider.permissions else ""

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.domain import outside
-from orderwright.domain.errors import Poison, Transient
+from orderwright.domain.errors import Incident, InvalidResult, Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending
 from orderwright.domain.payment.surcharge import capture_id, edit_of, key_of
 from orderwright.domain.personal import Person
@@ -29,6 +29,10 @@ T = TypeVar("T")
 
 MAX_GAP = 1
 """How many consecutive keys or parcels can be unused, for example after an operator withdrew a refund."""
+MAX_SERIES = 50
+"""The most lost calls of one kind for one payment or parcel. Equal answers prove nothing, because rejections repeat."""
+MAX_NUMBERS = 1000
+"""The most lost parcels, returns, refunds or edits of one order."""
 RETRY_AFTER = timedelta(seconds=1)
 OUTAGE_RETRY_AFTER = timedelta(seconds=10)
 ASSUMED_AUTHORIZATION_LIFE = timedelta(days=7)
@@ -166,6 +170,8 @@ class _Search:
                     break
             elif isinstance(call.answer, Pending):
                 raise _NotYet(f"the provider has not finished request {key}", max(call.answer.after, RETRY_AFTER))
+            elif len(found) == MAX_SERIES:
+                raise _endless_search(f"{MAX_SERIES} keys of the form {series}:N")
             else:
                 found, misses, self.calls[key] = [*found, call], 0, call
         return found
@@ -339,6 +345,8 @@ class _Search:
         request = outside.TrackParcel(tracking=tracking)
         try:
             status = _guarded(self.providers, "carrier", lambda: self.providers.carrier.track(request))
+        except InvalidResult:
+            raise
         except Poison:  # the label is from a carrier that the shop used earlier
             return False
         return status.scanned or status.status in {"delivered", "lost", "returned"}
@@ -407,7 +415,16 @@ def _until_gap(first: int, is_used: Callable[[int], bool]) -> int:
     while number - last_used <= MAX_GAP:
         number += 1
         last_used = number if is_used(number) else last_used
+        if last_used - first >= MAX_NUMBERS:
+            raise _endless_search(f"{MAX_NUMBERS} parcels, returns, refunds or edits")
     return number + 1
+
+
+def _endless_search(keys: str) -> Incident:
+    return Incident(
+        f"the provider's status lookup reports results for over {keys}; it must answer `unknown` (None from "
+        "`inquire`) for a key that it never received. Test it with `orderwright services check`"
+    )
 
 
 def _ask(providers: Providers, service: str, request: outside.Request) -> outside.Answer | None:

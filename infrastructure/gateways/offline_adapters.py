@@ -63,12 +63,6 @@ class ManualLabelCarrier:
         """Report success; a placeholder label has no cost to refund."""
         return outside.LabelRefunded(tracking=request.tracking)
 
-    def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
-        raise Poison(
-            "carrier handover is not available with manual labels: set warehouse_service to manual, so "
-            "that staff report each shipment"
-        )
-
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         raise Poison("parcel tracking is not available with manual labels")
 

@@ -10,7 +10,7 @@ relies on the email service to detect duplicates by idempotency key.
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from inspect import signature
+from inspect import signature, unwrap
 from typing import Any, assert_never
 
 from orderwright.application.ports.shipping_labels import RateSurvey
@@ -18,7 +18,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, Poison
 from orderwright.infrastructure.gateways.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
-from orderwright.infrastructure.gateways.lost_calls import find_lost_calls
+from orderwright.infrastructure.gateways.lost_calls import PaymentHistory, find_lost_calls
 
 _REPEATABLE = (
     outside.AssessRisk,
@@ -121,6 +121,13 @@ class GatewayRouter:
             result = self._warehouse(request.service_name).inquire(request)
         return _check_response_type(request, result)
 
+    def can_hand_over(self) -> bool:
+        return handover_method(self.carrier) is not None
+
+    def has_payment_history(self) -> bool:
+        """Return whether recovery reads the gateway's history instead of looking up keys."""
+        return isinstance(self.payments, PaymentHistory)
+
     def survey_rates(self, request: outside.BuyLabel) -> RateSurvey:
         """Rate a parcel without buying. The result is empty if the carrier does not choose among rates."""
         if (survey := getattr(self.carrier, "survey_rates", None)) is None:
@@ -149,7 +156,7 @@ class GatewayRouter:
             case outside.RefundLabel():
                 return self.carrier.refund_label(request)
             case outside.HandOverParcel():
-                return self.carrier.hand_over(request)
+                return self._hand_over(request)
             case outside.TrackParcel():
                 return self.carrier.track(request)
             case outside.PickParcel():
@@ -180,6 +187,14 @@ class GatewayRouter:
             return self.checkouts.with_tokens(request, states)
         return outside.PaymentStates(states=states)
 
+    def _hand_over(self, request: outside.HandOverParcel) -> outside.Answer:
+        if (hand_over := handover_method(self.carrier)) is None:
+            raise Poison(
+                "the carrier offers no handover: set warehouse_service for new parcels, and record with "
+                "`orderwright dlq resolve` whether the carrier has this one"
+            )
+        return hand_over(request)
+
     def _assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         if not isinstance(request, outside.AssessAndPlan):
             return self.risk.assess(request)
@@ -199,6 +214,13 @@ class GatewayRouter:
         if self.warehouse is None:
             raise RuntimeError("cannot send a warehouse request: no warehouse service is configured")
         return self.warehouse
+
+
+def handover_method(carrier: object) -> Callable[[outside.HandOverParcel], outside.Answer] | None:
+    """Return the carrier's `hand_over`, unless it has none or only inherits the empty one of `Carrier`."""
+    method = getattr(carrier, "hand_over", None)
+    is_inherited = method and getattr(unwrap(method), "__func__", None) is vars(outside.Carrier)["hand_over"]
+    return None if is_inherited else method
 
 
 def _lookup_argument(port: Any, request: Any) -> Any:  # noqa: ANN401 - any adapter with `inquire`

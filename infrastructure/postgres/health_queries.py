@@ -127,6 +127,10 @@ class HealthQueries:
         results = self._rows("stalled_parcels", {"stages": list(OPEN_STAGES), "limit": limit, "silence_s": silence_s})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
+    def late_handovers(self, limit: int, age_s: float) -> list[tuple[str, int]]:
+        """Return (order ID, parcel number) for handovers that the carrier has not decided within `age_s`."""
+        return self._rows("late_handovers", {"limit": limit, "age_s": age_s})
+
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
         return self._rows("late_picks", {"stages": list(OPEN_STAGES), "limit": limit})

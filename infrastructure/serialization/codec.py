@@ -49,7 +49,9 @@ def encode(event: object) -> tuple[str, int, bytes]:
         data = _WRITE(event)
         round_trips = _READ[name](data) == event
     except (TypeError, ValueError, RecursionError) as error:
-        raise Poison(f"{name} cannot be stored ({type(error).__name__})") from None  # the cause quotes event data
+        path = _ERROR_PATH.search(str(error))
+        reason = type(error).__name__ + (path[0] if path else "")
+        raise Poison(f"{name} cannot be stored ({reason})") from None  # the cause quotes event data
     if not round_trips:
         raise Poison(f"the event {name} cannot be stored: its values change when converted to JSON and back")
     if _NUL in data and _has_nul(orjson.loads(data)):

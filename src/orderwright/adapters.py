@@ -64,10 +64,11 @@ from orderwright.domain.outside import Refused as RequestRejected
 from orderwright.domain.personal import Person
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Address, Money, Units
 
 __all__ = [
     "MUST_ACT",
+    "Address",
     "AssessRisk",
     "AuthorizePayment",
     "BuyLabel",

@@ -17,6 +17,7 @@ from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
 from orderwright.domain.payment.provider_comparison import captures_and_voids
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
+from orderwright.domain.personal import decrypted_on_send
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order, on_payment, with_hold
 from orderwright.domain.process.core.jobs import REFUND_APPROVAL, JobKey
 from orderwright.domain.process.core.order_view import OrderView, extend
@@ -40,7 +41,7 @@ def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
         order_id=key.order_id,
-        person=placed.person,
+        person=decrypted_on_send(placed.person),
         total=placed.total,
         country=placed.country,
     )
@@ -63,7 +64,7 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
     if key.ordinal != view.order.changes + 1:
         return StepResult()  # stale result: the address or the goods have changed
     command = orders.RecordRisk(
-        decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
+        decision=response.decision, score=response.score, reasons=tuple(response.reasons), at=context.now
     )
     holds = [] if response.decision == "reject" else _new_rule_holds(view, context)
     reason = HoldReason.BUSINESS_RULE

@@ -5,11 +5,14 @@ sending a label request, the worker adds values from the settings, such as the w
 """
 
 from collections.abc import Sequence
+from datetime import timedelta
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
+from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.personal import decrypted_on_send
 from orderwright.domain.process.core.context import Context, StepResult, on_fulfillment, with_hold
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
@@ -19,6 +22,9 @@ from orderwright.domain.process.shipping.departures import deduct_allocated
 from orderwright.domain.shipping import CustomsEntry, ParcelDetails, ParcelItem
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money, OrderLine, Units
+
+MAX_HANDOVER_WAIT = timedelta(hours=1)
+"""How long a handover may be pending before an operator must decide it, if a cancellation waits for it."""
 
 
 def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -74,6 +80,17 @@ def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResul
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
     request = outside.HandOverParcel(key=idempotency_key(changes, parcel.open_key), tracking=parcel.tracking or "")
     return external_call(changes, request, parcel.open_since if parcel.open else None, context)
+
+
+def limit_pending_hand_over(view: OrderView, key: JobKey, context: Context) -> None:
+    """Raise `Incident` if a cancellation waits for an old handover. Only a person can tell where the parcel is."""
+    since = view.fulfillments[key.part].open_since
+    if view.order.cancelling and since and context.now - since >= MAX_HANDOVER_WAIT:
+        raise Incident(
+            f"the cancellation and its refund wait for parcel {key.part}, which the carrier has neither accepted nor "
+            "refused. Stop the parcel if it is still in the warehouse, and record with `orderwright dlq resolve` "
+            "whether the carrier has it"
+        )
 
 
 def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -158,7 +175,7 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
         key=key,
         fulfillment_id=parcel_id,
         warehouse=warehouse,
-        person=(*view.order.former_people, placed.person)[address],
+        person=decrypted_on_send((*view.order.former_people, placed.person)[address]),
         units=sum(item.quantity for item in units),
         service="standard" if is_return else str(placed.service),
         items=tuple(items),

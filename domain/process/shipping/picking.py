@@ -18,6 +18,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.personal import decrypted_on_send
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -74,7 +75,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.warehouse(),
-        person=(*view.order.former_people, placed.person)[address_version],
+        person=decrypted_on_send((*view.order.former_people, placed.person)[address_version]),
         units=parcel.units,
         service=placed.service,
         tracking=parcel.tracking or pickup_reference(view, key.part),

@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.outside_results import check_shipment_status
 from orderwright.domain.process.core import ordinals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, on_box, on_fulfillment, with_hold
 from orderwright.domain.process.core.events import StepSucceeded
@@ -55,6 +56,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
     parcel = view.fulfillments[key.part]
     if _may_have_left_with_old_label(parcel, response, context):  # the carrier cannot track it, so assume delivery
         return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
+    check_shipment_status(response)
     left_at = parcel.left_at or response.at
     at = max(response.at, left_at)  # no outcome precedes the hand-over
     match response.status:

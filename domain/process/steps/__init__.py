@@ -20,6 +20,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync import sync_first
 from orderwright.domain.process.recovery import guard
+from orderwright.domain.process.shipping.parcels import limit_pending_hand_over
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 
@@ -48,6 +49,8 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
         raise unexpected_response(job.key, response)
     if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
         response = edit_steps.stop_waiting(view, job.key, response, context)  # an overdue checkout counts as declined
+    if isinstance(response, outside.Pending) and job.key.step is Step.HAND_OVER:
+        limit_pending_hand_over(view, job.key, context)
     # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
     if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
         delay = min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY)

@@ -98,12 +98,6 @@ class EasyPostCarrier:
             return outside.Pending(reference=shipment.id, after=timedelta(minutes=2))
         return outside.Refused(code=code)
 
-    def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
-        raise Poison(
-            f"cannot hand parcel {request.tracking} over to the carrier through EasyPost: set warehouse_service, so "
-            "that the warehouse reports each shipment"
-        )
-
     @_database_errors()
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         if (shipment := self._by_tracking(request.tracking)) is None:

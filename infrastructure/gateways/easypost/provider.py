@@ -33,11 +33,6 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
     settings = context.settings
     if settings.easypost_api_key is None:
         raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
-    if "" in settings.warehouse_services:
-        raise Misconfigured(
-            "`warehouse_service` is required with EasyPost, which only sells labels. Set `warehouse_service` to "
-            '"manual" if your staff ships the parcels, or to the URL of your warehouse\'s service'
-        )
     client = Client(
         settings.easypost_api_key.get_secret_value(),
         base_url=settings.easypost_url,

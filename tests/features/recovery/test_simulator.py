@@ -1,12 +1,13 @@
 """Restores with services that look up calls by key, after the keys have expired."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from orderwright import commands as c
 from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Unavailable
 from orderwright.domain.order import HoldReason, Service, SettledElsewhere
 from orderwright.domain.process import Policy
@@ -474,3 +475,40 @@ class TestExpiredLookups:
     def test_without_a_ledger_open_orders_are_held_and_the_operator_is_warned(self, shop):
         assert "payment gateway no longer reports" in shop.recover()["o1"][1]
         assert shop.recovery.cannot_recognize_lost_orders(shop.store.restore)
+
+
+@pytest.mark.parametrize(
+    ("service", "request_type", "answer"),
+    [
+        ("payments", outside.VoidPayment, outside.PaymentVoided(reference="void")),
+        ("carrier", outside.HandOverParcel, outside.ParcelAccepted(scan_id="scan", at=datetime.now(UTC))),
+    ],
+)
+def test_a_lookup_that_ignores_its_key_leaves_the_order_unchecked(open_shop, service, request_type, answer):
+    shop = open_shop()
+    shop.place("o1")
+    backup = shop.back_up()
+    shop.work()
+    shop.restore(backup)
+    adapter = getattr(shop.router, service)
+    by_key = adapter.inquire
+    answers = [answer] * 200
+    adapter.inquire = lambda request: answers.pop() if isinstance(request, request_type) else by_key(request)
+
+    result, detail = shop.recover()["o1"]
+    assert result == "unchecked"
+    assert "a key that it never received" in detail
+    shop.work()
+    assert list(shop.dead_letters().values()) == [f"Incident: {detail}"]
+    assert shop.effects() == ONE_ORDER
+
+
+def test_a_lookup_that_finds_a_label_for_every_parcel_leaves_the_order_unchecked(open_shop):
+    shop = open_shop()
+    shop.place("o1")
+    backup = shop.back_up()
+    shop.work()
+    shop.restore(backup)
+    answers = [outside.Refused(code="unknown_parcel")] * 2000
+    shop.router.carrier.inquire = lambda request: answers.pop() if request.key.endswith(":label:1") else None
+    assert shop.recover()["o1"][0] == "unchecked"

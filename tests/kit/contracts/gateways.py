@@ -202,6 +202,7 @@ _LEDGER_COUNTERS: dict[type[Answer], str] = {
 def run_check(check: Check, harness: Harness, **options: Any) -> set[Answer]:
     """Run a conformance check and compare its responses with the ledger, to detect duplicate side effects."""
     recorder = ResponseRecorder(harness.outside)
+    options["looks_up_keys"] = not harness.outside.has_payment_history()
     change = harness.ledger_change(lambda: check.run(CheckRunner(service=recorder, **options)))
     expected = recorder.expected_ledger()
     assert {name: change[name] for name in expected} == expected
@@ -436,7 +437,7 @@ class GatewayContract:
     def test_parcel_can_be_lost_or_returned(self, harness: Harness, order: str, status: str) -> None:
         harness.behave(**{f"{status}_share": 1.0})
         carrier, tracking = harness.outside.carrier, harness.labelled(order).tracking
-        carrier.hand_over(HandOverParcel(key=f"{order}:scan", tracking=tracking))
+        harness.outside.call(HandOverParcel(key=f"{order}:scan", tracking=tracking), inquire_first=False)
         assert carrier.track(TrackParcel(tracking=tracking)).status == status
 
     def test_single_capture_gateway_voids_the_remainder(self, harness: Harness, order: str) -> None:

@@ -27,7 +27,7 @@ PROGRAM = """
 from collections.abc import Mapping
 from typing import Any, TypedDict, assert_type
 
-from orderwright import AsyncClient, Client, OrderInput, OrderProducer, outbox
+from orderwright import AsyncClient, Client, OrderInput, OrderProducer, adapters, outbox
 from orderwright import Clientt  # wrong
 from orderwright.commands import HoldOrder
 from orderwright.commands import HoldOrderr  # wrong
@@ -76,6 +76,18 @@ def mistakes(client: Client, producer: OrderProducer, order: Order, status: Orde
     print(order.status == "shiped")  # wrong
     print(order.outcome == "canceled")  # wrong
     print(order.parcels[0].status == "labeled")  # wrong
+
+
+class LabelSeller:
+    def buy_label(self, request: adapters.BuyLabel) -> Any:
+        assert_type(request.person.ship_to, adapters.Address)
+
+    def refund_label(self, request: adapters.RefundLabel) -> Any: ...
+    def track(self, request: adapters.TrackParcel) -> Any: ...
+    def inquire(self, request: object) -> None: ...
+
+
+carrier: adapters.Carrier = LabelSeller()
 
 
 async def asynchronous(client: AsyncClient) -> None:

@@ -1,11 +1,13 @@
 """Conformance checks detect and describe faulty services, and tolerate slow ones."""
 
+from datetime import timedelta
 from typing import Any
 
 import msgspec
 import pytest
 
 from orderwright.application.conformance import CHECKS, CheckResult, CheckRunner, run_checks
+from orderwright.domain import outside
 from orderwright.domain.errors import RateLimited, Unavailable
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Request
 from orderwright.infrastructure.gateways.inprocess import InProcessServices, StatelessServices
@@ -13,8 +15,8 @@ from orderwright.infrastructure.simulator import Behavior
 from tests.kit.faults.service_faults import unreachable
 
 
-def failed_checks(name: str, outside: Any, **options: Any) -> dict[str, CheckResult]:
-    results = run_checks(CHECKS[name], CheckRunner(service=outside, **options))
+def failed_checks(name: str, service: Any, **options: Any) -> dict[str, CheckResult]:
+    results = run_checks(CHECKS[name], CheckRunner(service=service, **options))
     return {result.promise: result for result in results if result.state == "fail"}
 
 
@@ -89,8 +91,8 @@ def test_failure_reports_expected_and_actual_outcome(
 
 
 def test_stateless_service_fails_payment_carrier_and_warehouse_checks() -> None:
-    outside = StatelessServices().gateways()
-    assert {name for name in CHECKS if failed_checks(name, outside)} == {"payment", "carrier", "warehouse"}
+    service = StatelessServices().gateways()
+    assert {name for name in CHECKS if failed_checks(name, service)} == {"payment", "carrier", "warehouse"}
 
 
 @pytest.mark.parametrize("name", CHECKS)
@@ -138,3 +140,38 @@ def test_single_capture_gateway_passes_only_when_configured_as_such() -> None:
     world = InProcessServices(Behavior(one_capture=True))
     assert failed_checks("payment", world.gateways(), one_capture=True) == {}
     assert "Partial captures cannot exceed the authorized amount" in failed_checks("payment", world.gateways())
+
+
+@pytest.mark.parametrize(
+    ("name", "request_type"),
+    [
+        ("payment", outside.AuthorizePayment),
+        ("payment", outside.CapturePayment),
+        ("payment", outside.VoidPayment),
+        ("payment", outside.RefundPayment),
+        ("carrier", outside.BuyLabel),
+        ("carrier", outside.HandOverParcel),
+        ("warehouse", outside.PickParcel),
+        ("warehouse", outside.StandDownPick),
+    ],
+)
+def test_a_lookup_that_answers_for_an_unused_key_fails(name: str, request_type: Any) -> None:
+    class IgnoresKeys(ServiceWrapper):
+        def inquire(self, request: Any) -> Any:
+            if isinstance(request, request_type):
+                request = msgspec.structs.replace(request, key=request.key[:-1] + "1")
+            return super().inquire(request)
+
+    [expected] = {result.expected for result in failed_checks(name, IgnoresKeys()).values()}
+    assert f"{request_type.__name__} key that was never sent" in expected
+
+
+def test_a_handover_that_waits_for_a_scan_fails_with_advice() -> None:
+    class AwaitsScan(ServiceWrapper):
+        def call(self, request: Request, *, inquire_first: bool) -> Any:
+            if isinstance(request, outside.HandOverParcel):
+                return outside.Pending(reference="", after=timedelta(hours=1))
+            return super().call(request, inquire_first=inquire_first)
+
+    failed = failed_checks("carrier", AwaitsScan(), timeout_s=1)
+    assert "set warehouse_service" in failed["A parcel can be tracked after handover"].expected

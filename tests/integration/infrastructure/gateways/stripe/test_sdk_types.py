@@ -120,7 +120,7 @@ def field_mismatches(model, resource):
 
 def use_every_endpoint(account, gateway):
     router = replace(StatelessServices().gateways(), payments=gateway)
-    runner = CheckRunner(service=router, token=gateway.sandbox.test_token())
+    runner = CheckRunner(service=router, token=gateway.sandbox.test_token(), looks_up_keys=False)
     results = run_checks([*CHECKS["payment"], *gateway.sandbox.checks()], runner)
     assert not [result for result in results if result.state == "fail"]
     since = account.now() - timedelta(hours=1)
