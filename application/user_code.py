@@ -7,10 +7,14 @@ from typing import Any
 
 from orderwright.application.user_calls.django_support import set_up_django
 
+shop_packages: set[str] = set()
+"""The top-level names of the modules that this process has imported as the shop's code."""
+
 
 def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function
     """Import `module:name` from the installed packages or the working directory."""
     if path.partition(":")[0] not in sys.modules and (directory := str(Path.cwd())) not in sys.path:
         sys.path.append(directory)  # last, so that it cannot shadow an installed package
+    shop_packages.add(path.partition(":")[0].partition(".")[0])
     set_up_django()
     return resolve_name(path)

@@ -4,18 +4,30 @@ Output is formatted text on a terminal and JSON lines otherwise. Only allowliste
 payloads out of the log. Field values are truncated and escaped, so a value cannot inject a fake log line or a terminal
 escape sequence. Tracebacks omit local variables.
 
+The shop's own code logs at the configured level, with its `extra` fields. Libraries log only warnings and errors, because
+their other records can contain credentials and payloads. A record's source file tells the two apart: no list of names
+could cover the libraries that a shop installs.
+
 A retry loop logs with `throttle=True`, so that an outage does not flood the log.
 """
 
 import logging
+import site
 import sys
 import time
 from collections.abc import Callable, MutableMapping
+from datetime import date
+from decimal import Decimal
+from functools import lru_cache
+from pathlib import PurePath
 from typing import Any, Literal, TextIO
+from uuid import UUID
 
 import structlog
 
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
+from orderwright.application.user_calls.failures import log_messages
+from orderwright.application.user_code import shop_packages
 from orderwright.domain.id_encoding import decode_id
 
 ALLOWED = frozenset(
@@ -28,7 +40,7 @@ ALLOWED = frozenset(
         "role", "lag_events", "state", "requests", "queues", "calls", "open_connections", "ledger", "seed",
         "dependency", "before", "after", "who", "elapsed_s", "thread", "lost", "lease", "letter",
         "setting", "advice", "file", "changed", "kept", "seen", "found", "why", "service", "hint", "kind", "subject",
-        "shop", "shop_order_id", "action", "detail", "roles", "throttle",
+        "shop", "shop_order_id", "action", "detail", "roles", "throttle", "extra",
     }
 )  # fmt: skip
 ID_KEYS = frozenset({"order_id", "correlation_id"})
@@ -37,12 +49,25 @@ VALUE_LIMIT = 1000
 TRACEBACK_LIMIT = 20_000
 THROTTLE_S = 60.0
 THROTTLED_LOGGERS = frozenset({"psycopg.pool"})
+_LEVELS = (logging.CRITICAL, logging.ERROR, logging.WARNING, logging.INFO)
+_RECORD_ATTRIBUTES = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime", "throttle"})
 
 
 def configure(
-    *, pretty: bool, level: Literal["debug", "info", "warning", "error"], stream: TextIO | None = None
+    *,
+    pretty: bool,
+    level: Literal["debug", "info", "warning", "error"],
+    stream: TextIO | None = None,
+    is_development: bool = False,
 ) -> None:
-    """Set up logging for this process. `stream` defaults to standard error."""
+    """Set up logging for this process. `stream` defaults to standard error.
+
+    With `is_development`, the log shows the messages of exceptions from the shop's code and from services.
+    """
+    if is_development:
+        log_messages.set()
+    else:
+        log_messages.clear()
     out = stream or sys.stderr
     shared: list[Any] = [
         Throttle(),
@@ -67,7 +92,7 @@ def configure(
     )
     root = logging.getLogger()
     root.handlers[:] = [_StructlogHandler()]
-    root.setLevel(max(logging.WARNING, getattr(logging, level.upper())))
+    root.setLevel(level.upper())
 
 
 class Throttle:
@@ -93,14 +118,61 @@ class _StructlogHandler(logging.Handler):
     """Forward standard library log records to structlog."""
 
     def emit(self, record: logging.LogRecord) -> None:
+        package = _installed_package(record.pathname)
+        is_library = package is not None and package not in shop_packages
+        if is_library and record.levelno < logging.WARNING and not _has_own_level(record.name):
+            return
         try:
             message = record.getMessage()
         except Exception:  # noqa: BLE001 - a malformed log call must not break the caller
             message = str(record.msg)
         throttle = record.name in THROTTLED_LOGGERS or getattr(record, "throttle", False)
-        structlog.get_logger().log(
-            record.levelno, message, logger=record.name, exc_info=record.exc_info, throttle=throttle
-        )
+        fields = {"logger": record.name, "exc_info": record.exc_info, "throttle": throttle}
+        extra = {} if is_library else _extra_fields(record)
+        if extra:
+            fields["extra"] = extra
+        level = next((known for known in _LEVELS if known <= record.levelno), logging.DEBUG)  # structlog has no others
+        structlog.get_logger().log(level, message, **fields)
+
+
+@lru_cache(maxsize=1024)
+def _installed_package(file: str) -> str | None:
+    """Return the top-level name of the installed or standard package that contains the file, if any."""
+    directories = [
+        *site.getsitepackages(),
+        site.getusersitepackages(),
+        PurePath(structlog.__file__).parents[1],  # differs after `pip install --target`
+        PurePath(logging.__file__).parents[1],  # last, because it can contain the others
+    ]
+    path = PurePath(file)
+    for directory in directories:
+        if path.is_relative_to(directory):
+            return path.relative_to(directory).parts[0].removesuffix(".py")
+    return None
+
+
+def _has_own_level(name: str) -> bool:
+    """Return whether the program has called `setLevel` on this logger or on a parent other than the root."""
+    logger = logging.getLogger(name)
+    while logger.parent and not logger.level:
+        logger = logger.parent
+    return logger.parent is not None
+
+
+def _extra_fields(record: logging.LogRecord) -> dict[str, object]:
+    """Return the record's simple `extra` values. Of an object, which could be a whole order, return only the type."""
+    fields: dict[str, object] = {}
+    for key, value in vars(record).items():
+        if key in _RECORD_ATTRIBUTES:
+            continue
+        name = printable(str(key))
+        if value is None or isinstance(value, (int, float)):
+            fields[name] = value
+        elif isinstance(value, (str, Decimal, UUID, date)):
+            fields[name] = printable(str(value)[:VALUE_LIMIT])
+        else:
+            fields[name] = f"<{type(value).__name__}>"
+    return fields
 
 
 def _add_trace_ids(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:

@@ -151,7 +151,11 @@ class Cli:
         is_terminal = sys.stderr.isatty()
         pretty = settings.log_format == "pretty" or (settings.log_format == "auto" and is_terminal)
         is_quiet = self.has_result and is_terminal and origins["log_level"] == "default"
-        logs.configure(pretty=pretty, level="warning" if is_quiet else settings.log_level)
+        # Without a master key, a process can decrypt only what the public development key protects.
+        is_development = not (settings.master_key or settings.previous_master_key)
+        logs.configure(
+            pretty=pretty, level="warning" if is_quiet else settings.log_level, is_development=is_development
+        )
 
     def log_quietly(self) -> None:
         """Log errors only, for commands that display their own progress."""

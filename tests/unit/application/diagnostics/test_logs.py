@@ -1,6 +1,7 @@
 """Tests for log formatting, the key allowlist and value sanitization."""
 
 import ast
+import asyncio
 import io
 import json
 import logging
@@ -9,8 +10,11 @@ from typing import Any, Literal
 
 import pytest
 import structlog
+import urllib3
 
+from orderwright.application import user_code
 from orderwright.application.diagnostics import logs
+from orderwright.application.user_calls.failures import format_frames, log_messages
 from tests.kit.paths import ROOT
 
 CARD = "4111111111111111"
@@ -24,6 +28,7 @@ def _restore_logging() -> Iterator[None]:
     yield
     root.handlers[:] = handlers
     root.setLevel(level)
+    log_messages.clear()
     structlog.reset_defaults()
 
 
@@ -132,10 +137,51 @@ def test_library_loggers_use_the_same_format() -> None:
     assert (entry["event"], entry["level"], entry["logger"]) == ("it is away\\nforged", "warning", "kombu.some")
 
 
-def test_library_info_messages_are_suppressed() -> None:
+def log_a_url_in_a_library() -> None:
+    urllib3.Retry(3).increment("GET", "/orders?token=secret")
+
+
+def test_libraries_log_nothing_below_a_warning() -> None:
     stream = configured(level="debug")
-    logging.getLogger("amqp").info("frame received")
+    log_a_url_in_a_library()
+    asyncio.new_event_loop().close()  # logs its selector
     assert stream.getvalue() == ""
+
+
+def test_a_library_logs_at_a_level_that_the_shop_has_set(caplog: pytest.LogCaptureFixture) -> None:
+    stream = configured(level="debug")
+    with caplog.at_level(logging.DEBUG, "urllib3"):
+        log_a_url_in_a_library()
+    assert "/orders" in stream.getvalue()
+
+
+def test_an_installed_package_that_the_settings_name_is_the_shops_code(request: pytest.FixtureRequest) -> None:
+    stream = configured(level="debug")
+    request.addfinalizer(lambda: user_code.shop_packages.remove("urllib3"))
+    user_code.import_object("urllib3.util:Retry")
+    log_a_url_in_a_library()
+    assert "/orders" in stream.getvalue()
+
+
+@pytest.mark.parametrize(("level", "count"), [("debug", 4), ("info", 3), ("warning", 1)])
+def test_the_shops_loggers_follow_the_level(level: Any, count: int) -> None:
+    stream = configured(level=level)
+    for number in (logging.DEBUG, logging.INFO, logging.INFO + 5, logging.WARNING):
+        logging.getLogger("shop").log(number, "booked")
+    assert len(entries(stream)) == count
+
+
+def test_the_shops_extra_fields_appear_without_the_contents_of_objects() -> None:
+    stream = configured()
+    logging.getLogger("shop").info("booked", extra={"event": "SO\n1", "lines": 2, "order": {"card": CARD}})
+    [entry] = entries(stream)
+    assert (entry["event"], entry["extra"]) == ("booked", {"event": "SO\\n1", "lines": 2, "order": "<dict>"})
+
+
+@pytest.mark.parametrize("is_development", [True, False])
+def test_only_development_shows_the_message_of_the_shops_exception(is_development: bool) -> None:
+    logs.configure(pretty=False, level="info", stream=io.StringIO(), is_development=is_development)
+    assert (CARD in format_frames(ValueError(CARD))) == is_development
 
 
 def test_malformed_library_log_call_does_not_raise() -> None:
@@ -171,7 +217,7 @@ def test_every_logged_key_is_in_the_allowlist(package: str) -> None:
     ]
     keys = {keyword.arg for call in calls for keyword in call.keywords if keyword.arg}
     assert calls
-    assert keys - {"extra"} <= logs.ALLOWED  # `extra` is a parameter of the standard library's loggers
+    assert keys <= logs.ALLOWED
 
 
 def test_retry_loops_log_each_reason_once_and_other_entries_are_never_dropped() -> None:
