@@ -211,7 +211,7 @@ def _describe(breaker: BreakerView, operator: str) -> str:
     return Text(state, since, until, f"{by}: {breaker.why}{waiting}")
 
 
-def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
+def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:  # noqa: PLR0915 - one case per kind
     """Build the item. The kinds below have incomplete rows, in which the meaning of `subject` depends on the kind."""
     kind = Kind(row.kind)
     problem = row.problem
@@ -253,6 +253,8 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
             "shop, so that it does not ship twice, and deduct its stock."
         )
         actions = (Action(ActionName.SYNC_SHOP, service=row.subject),)
+    elif kind is Kind.CUSTOM_STEP and row.step:  # a job, not a refused or timed-out step
+        problem, advice, actions = _overdue_call(row)
     elif kind is Kind.STALLED and stall:
         problem = f"Stock is not allocated: {stall.why}"
         advice = "Get stock allocation running again."
@@ -291,6 +293,13 @@ def _count_request(row: AttentionRow) -> tuple[str, str, tuple[Action, ...]]:
         "The stock of ", product(decode_id(sku)), f" at {warehouse} may be too high after transfer {delivery}"
     )
     return problem, "Count the SKU there, because some units of the transfer may have been booked twice.", actions
+
+
+def _overdue_call(row: AttentionRow) -> tuple[str, str, tuple[Action, ...]]:
+    dependency, _, worker = row.subject.partition(" ")
+    problem = f"The call to {describe_step(row.step, dependency)} has exceeded its time limit and is still running"
+    advice = f"If it does not end, restart the worker {worker}. Until then, the step is neither repeated nor undone."
+    return problem, advice, (Action(ActionName.SHOW_ORDER, row.order_id),)
 
 
 def _sort_key(row: AttentionRow) -> tuple[datetime, str, str]:

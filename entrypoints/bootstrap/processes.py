@@ -220,6 +220,7 @@ def _worker_process(
         cooperative_services=router.cooperative_services,
         ceilings=fit_to_open_file_limit(router.max_concurrency),
         save_saturation=store.save_saturation,
+        running_calls=store.running_calls,
         on_registered=lambda owner: store.save_shop_code(owner, described_code),
     )
     if telemetry.metrics:

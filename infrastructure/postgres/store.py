@@ -36,6 +36,7 @@ from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys, 
 from orderwright.infrastructure.postgres.product_catalog import PostgresProductCatalog
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.restores import PostgresRestores
+from orderwright.infrastructure.postgres.running_calls import PostgresRunningCalls
 from orderwright.infrastructure.postgres.shipping_labels import PostgresCarrierShipments, PostgresLabelFiles
 from orderwright.infrastructure.postgres.shops import PostgresShops
 from orderwright.infrastructure.postgres.stock import PostgresStock
@@ -82,6 +83,7 @@ class PostgresStore(PostgresJobQueue):
         self.shops = PostgresShops(self._database)
         self.audit_tables = PostgresAuditTables(self._database)
         self.webhooks = PostgresWebhookInbox(self._connection)
+        self.running_calls = PostgresRunningCalls(self._database)
         self.restores = PostgresRestores(self._database)
         self._restore: tuple[object, Restore | None] | None = None
         self._noticed: tuple[int, int] | None = None

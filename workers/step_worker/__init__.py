@@ -14,6 +14,8 @@ Invariants:
 - One thread runs the loop and owns its state. Other threads only write to the mailbox.
 - The worker executes only the jobs in `ClaimedJobs`. It returns every other job that the database lists under its lease
   to the job queue: periodically, after a lost database response, and after a fenced commit.
+- A custom step's job stays claimed while its call is running: after its time limit, during a shutdown, and under the
+  next lease, unless another worker has claimed it first.
 - A slow service or a broken order does not stop the others. Each service has its own pool of calls. A batch that raises
   an exception is repeated one order at a time, and only the failing order's jobs are retried or become dead letters.
 

@@ -21,6 +21,8 @@ class ClaimedJobs:
 
     `needs_resync` is true if the store may have assigned jobs to the worker that are not tracked here.
     `jobs_by_service` counts the tracked jobs of each external service.
+    `calling` has the epoch of each unfinished call of `EXCLUSIVE_STEPS`, and `overdue` those past their time limit.
+    Both outlast a lost lease, as the calls do.
     """
 
     def __init__(self) -> None:
@@ -29,9 +31,34 @@ class ClaimedJobs:
         self.waiting: dict[str, Inputs] = {}
         self.conflicts: Counter[str] = Counter()
         self.needs_resync = False
+        self.calling: dict[JobKey, int] = {}
+        self.overdue: set[JobKey] = set()
 
     def __len__(self) -> int:
-        return len(self.held)
+        """Count the jobs in progress. An overdue call may never end, so no other work must wait for it."""
+        return len(self.held) - len(self.overdue_jobs())
+
+    def overdue_jobs(self) -> list[Job]:
+        return [self.held[key] for key in self.held.keys() & self.overdue]
+
+    def add_call(self, job: Job) -> None:
+        """Track a job whose call is about to be submitted."""
+        self.hold(job)
+        if job.key.step in EXCLUSIVE_STEPS:
+            self.calling[job.key] = job.epoch
+
+    def add_overdue(self, job: Job) -> None:
+        """Note that the job's call has exceeded its time limit, unless it has ended since."""
+        if self.calling.get(job.key) == job.epoch:
+            self.overdue.add(job.key)
+
+    def end_call(self, job: Job) -> bool:
+        """Note the end of a call, and return whether it was in `calling`."""
+        if self.calling.get(job.key) != job.epoch:
+            return False
+        del self.calling[job.key]
+        self.overdue.discard(job.key)
+        return True
 
     def hold(self, job: Job) -> None:
         """Track a claimed job."""
@@ -41,16 +68,20 @@ class ClaimedJobs:
         self.held[job.key] = job
 
     def begin(self, jobs: Iterable[Job]) -> None:
-        """Track claimed jobs and queue them to start."""
+        """Track claimed jobs and queue them to start. A job first waits for its call from an earlier lease."""
         for job in jobs:
             self.hold(job)
-            self._inputs_of(job).to_start.append(job)
+            if job.key not in self.calling:
+                self._inputs_of(job).to_start.append(job)
 
     def add_response(self, job: Job, response: Answer | Exception) -> None:
         """Queue a response. Discard it if the job was lost since the call; the new owner queries the service again."""
+        was_exclusive = self.end_call(job)
         held = self.held.get(job.key)
         if held is not None and held.epoch == job.epoch:
             self._inputs_of(job).responses.append((job, response))
+        elif held is not None and was_exclusive:
+            self.begin([held])
 
     def take(self, limit: int) -> dict[str, Inputs]:
         """Remove and return the oldest inputs, for up to `limit` orders."""

@@ -4,7 +4,7 @@ Tests can replace these dependencies to run the production loop in a single-thre
 """
 
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -14,9 +14,9 @@ from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.store import JobQueue
+from orderwright.application.ports.store import JobQueue, LeaseOwner
 from orderwright.domain.outside import Request
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import Job, JobKey
 from orderwright.domain.process.core.restore import Restore
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.lease import WorkerLease
@@ -44,6 +44,14 @@ class Calls(Protocol):
         """Remove and return the calls that have not started."""
 
 
+class RunningCalls(Protocol):
+    """The job queue operations for calls that the worker cannot stop."""
+
+    def mark_overdue(self, job: Job) -> None: ...
+
+    def reclaim(self, key: JobKey, owner: LeaseOwner, former: Sequence[LeaseOwner]) -> Job | None: ...
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dependencies:
     """The collaborators of `WorkerLoop`.
@@ -51,6 +59,7 @@ class Dependencies:
     `prepare` receives requests before they are sent. `grants` is either `breakers` or a rate limiter that wraps it.
     `job_limits` returns the most jobs to claim for each service that is rejecting calls. `has_backlog` returns
     whether calls to a service are queued. `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
+    `interrupt_calls` cancels the coroutines of all running calls.
     """
 
     store: WorkerStore
@@ -65,5 +74,7 @@ class Dependencies:
     telemetry: Telemetry = NO_TELEMETRY
     job_limits: Callable[[], Mapping[str, int]] = dict
     has_backlog: Callable[[str], bool] = lambda _service: False
+    interrupt_calls: Callable[[], None] = lambda: None
+    running_calls: RunningCalls | None = None
     clock: Callable[[], float] = time.monotonic
     random: Callable[[], float] = default_rng.random

@@ -5,7 +5,7 @@ other workers have taken over its jobs.
 """
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 
 import structlog
@@ -55,16 +55,24 @@ class WorkerLease:
             raise StoreUnavailable("the worker is not registered as a lease owner")
         return owner
 
-    def acquire(self) -> LeaseOwner:
-        """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`."""
+    def acquire(self, reclaim: Callable[[LeaseOwner, Sequence[LeaseOwner]], None] | None = None) -> LeaseOwner:
+        """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`.
+
+        `reclaim` gets the new and the former registrations, before the jobs of the former ones are released.
+        """
         if self._current is not None:
             former = self._current
             self._current = None
-            self._former.append(former)
-            self._registry.abandon(former)
+            self._retire(former)
         requested_at = self._clock()
         reach("before_register")
         owner = self._registry.register(self._name, self._lease)
+        try:
+            if reclaim:
+                reclaim(owner, tuple(self._former))
+        except StoreUnavailable:
+            self._retire(owner)
+            raise
         with self._lock:
             self._current = owner
             self._renewed_at = requested_at
@@ -105,6 +113,10 @@ class WorkerLease:
             self._record_renewal(owner, renewed=renewed, requested_at=requested_at)
             self._clear_false_crashes()  # after the renewal, because this can be slow
             reach("after_renew")
+
+    def _retire(self, owner: LeaseOwner) -> None:
+        self._former.append(owner)
+        self._registry.abandon(owner)
 
     def _clear_false_crashes(self) -> None:
         """Release the jobs of earlier registrations and undo their crash count, since this worker did not crash."""

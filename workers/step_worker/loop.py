@@ -18,7 +18,7 @@ from orderwright.application.engine.replacement_order_holds import ReplacementHo
 from orderwright.application.engine.required_stock import BundleStock
 from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry, RetryDecider, is_unexpected
 from orderwright.application.engine.stock_cache import StockCache
-from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, Meta
+from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, LeaseOwner, Meta
 from orderwright.domain.errors import Poison, StoreUnavailable, Transient
 from orderwright.domain.outside_text import without_quote
 from orderwright.domain.process import process_stream
@@ -27,7 +27,7 @@ from orderwright.domain.process.steps.job_dependencies import dependency_of, job
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import Claims
-from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, WakeUp
+from orderwright.workers.step_worker.mailbox import CallOverdue, CallResult, Interrupt, WakeUp
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
@@ -54,6 +54,7 @@ class WorkerLoop:
         self.alive_at = deps.clock()
         self.busy_s = 0.0  # the duration of the latest iteration, without its wait for messages
         self._isolating = 0
+        self._marked_overdue: set[Job] = set()
         self._draining = False
         self._resynced_at = float("-inf")
         self._active_at = deps.clock()
@@ -65,6 +66,7 @@ class WorkerLoop:
             self._reset_and_register()
         has_resynced = self._release_untracked()
         self._read_mailbox(timeout_s)
+        self._mark_overdue_jobs()
         if not has_resynced and self._is_idle():
             return
         self._deps.breakers.refresh()  # after the wait, which may have been long
@@ -93,15 +95,44 @@ class WorkerLoop:
     def drain(self) -> None:
         """Stop claiming and starting jobs. Afterwards, call `drain_once` instead of `run_once`."""
         self._draining = True
-        self.in_flight.finish(call.job.key for call in self._deps.calls.cancel())
+        for call in self._deps.calls.cancel():
+            self.in_flight.end_call(call.job)
+            self.in_flight.finish([call.job.key])
         self.in_flight.drop_unstarted()
 
     def drain_once(self, *, timeout_s: float) -> None:
         """Run one iteration that only processes responses. Raises `StoreUnavailable`, keeping all inputs."""
         self._record_progress()
         self._read_mailbox(timeout_s)
+        self.in_flight.drop_unstarted()
         self._deps.calls.poll()
         self._process_batch()
+
+    def stop_calls(self, *, timeout_s: float) -> None:
+        """End the draining: cancel all coroutines, and wait for the calls of custom steps. No response is recorded."""
+        deadline = self._deps.clock() + timeout_s
+        self.drain()
+        self._deps.interrupt_calls()
+        while self.in_flight.calling and self._deps.clock() < deadline:
+            self._read_mailbox(deadline - self._deps.clock())
+
+    def release_jobs(self) -> None:
+        """Release the jobs, except those that only the end of the process can stop. Raises `StoreUnavailable`."""
+        running = [(key, job.epoch) for key, job in self.in_flight.held.items() if key in self.in_flight.calling]
+        if not running or self._lease.is_lost():
+            self._lease.release()
+            return
+        self._deps.store.release_untracked(self._lease.current.id, running)
+        log.warning(
+            "custom steps are still running; their jobs stay claimed until the process exits", runs=len(running)
+        )
+
+    def _mark_overdue_jobs(self) -> None:
+        overdue = set(self.in_flight.overdue_jobs())
+        if self._deps.running_calls:
+            for job in overdue - self._marked_overdue:
+                self._deps.running_calls.mark_overdue(job)
+        self._marked_overdue = overdue
 
     def _is_idle(self) -> bool:
         """Return whether an iteration would find nothing to do. One query then replaces the sweep's four.
@@ -120,6 +151,8 @@ class WorkerLoop:
             match message:
                 case CallResult(job=job, response=response):
                     self.in_flight.add_response(job, response)
+                case CallOverdue(job=job):
+                    self.in_flight.add_overdue(job)
                 case WakeUp():
                     self._claims.add_wakeup(message)
                 case Interrupt():
@@ -229,7 +262,7 @@ class WorkerLoop:
         self.in_flight.finish(result.finished)
         self.in_flight.begin(result.deferred)
         for call in result.calls:
-            self.in_flight.hold(call.job)
+            self.in_flight.add_call(call.job)
         if not any(key in self.in_flight.held for key in result.order.desired_jobs):
             self.batch.evict([result.append_request.lock])
         for call in result.calls:
@@ -312,10 +345,17 @@ class WorkerLoop:
         """Discard in-memory state and acquire a new lease, at startup or after losing the lease."""
         if len(self.in_flight):
             log.warning("lease lost, starting over", runs=len(self.in_flight))
+        self._deps.interrupt_calls()
         self.in_flight.clear()
         self.batch.clear_caches()
-        owner = self._lease.acquire()
+        owner = self._lease.acquire(self._reclaim_running_jobs)
         log.info("registered", holder=owner.id, epoch=owner.epoch)
+
+    def _reclaim_running_jobs(self, owner: LeaseOwner, former: Sequence[LeaseOwner]) -> None:
+        """Keep other workers from repeating or undoing the calls of custom steps that have outlasted a lease."""
+        if self._deps.running_calls:
+            jobs = [self._deps.running_calls.reclaim(key, owner, former) for key in self.in_flight.calling]
+            self.in_flight.begin(job for job in jobs if job)
 
     def _release_untracked(self) -> bool:
         """Release jobs that the store has assigned to this worker but that the worker is not tracking.

@@ -34,11 +34,18 @@ class CallResult:
 
 
 @dataclass(frozen=True, slots=True)
+class CallOverdue:
+    """The call of a custom step has exceeded its time limit. Its `CallResult` follows if it ever ends."""
+
+    job: Job
+
+
+@dataclass(frozen=True, slots=True)
 class Interrupt:
     """A signal that interrupts the loop's wait, for example on shutdown or a lost lease."""
 
 
-MailboxMessage = WakeUp | CallResult | Interrupt
+MailboxMessage = WakeUp | CallResult | CallOverdue | Interrupt
 
 
 class Mailbox:

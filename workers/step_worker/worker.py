@@ -28,11 +28,11 @@ from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
 from orderwright.domain.personal import NoteEncryptor
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
-from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
+from orderwright.workers.step_worker.dependencies import Dependencies, RunningCalls, WorkerStore
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
-from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
+from orderwright.workers.step_worker.mailbox import CallOverdue, CallResult, Interrupt, Mailbox
 from orderwright.workers.step_worker.service_calls import CallDispatcher, ExternalServices
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
@@ -79,12 +79,13 @@ class StepWorker:
         save_saturation: SaveSaturation = lambda _owner, _services: None,
         encrypt_note: NoteEncryptor | None = None,
         on_registered: Callable[[LeaseOwner], None] = lambda _owner: None,
+        running_calls: RunningCalls | None = None,
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
         self._heartbeat = heartbeat or NullHeartbeat()
         self.mailbox = Mailbox()
-        self.lease = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Interrupt()))
+        self.lease = WorkerLease(store, settings.name, settings.lease, self._on_lease_lost)
         self.calls = CallDispatcher(
             gateways,
             lambda job, response: self.mailbox.put(CallResult(job, response)),
@@ -101,6 +102,7 @@ class StepWorker:
             lease=self.lease.current_epoch,
             cooperative_services=cooperative_services,
             encrypt_note=encrypt_note,
+            on_overdue=lambda job: self.mailbox.put(CallOverdue(job)),
         )
         deps = Dependencies(
             store=store,
@@ -114,6 +116,8 @@ class StepWorker:
             prepare=prepare,
             job_limits=self.calls.job_limits,
             has_backlog=self.calls.has_backlog,
+            interrupt_calls=self.calls.interrupt,
+            running_calls=running_calls,
             telemetry=telemetry,
         )
         self.loop = WorkerLoop(deps, settings)
@@ -169,6 +173,10 @@ class StepWorker:
             raise
         finally:
             self.lease.stop()
+
+    def _on_lease_lost(self) -> None:
+        self.calls.interrupt()  # at once, because the loop may be waiting for the database
+        self.mailbox.put(Interrupt())
 
     def _start_thread(self, work: Callable[[], None], name: str) -> threading.Thread:
         def run() -> None:
@@ -245,16 +253,18 @@ class StepWorker:
     def _drain(self) -> bool:
         """Finish calls in progress and release all other jobs. Return whether that ended within the grace period."""
         calls_deadline = self._stop_deadline - self._settings.grace.total_seconds() / 2
+        cancellation_deadline = self._stop_deadline - self._settings.grace.total_seconds() / 4
         backoff = Backoff(max_s=0.3)
         self.loop.drain()
         log.info("draining", runs=len(self.loop.in_flight))
         while time.monotonic() < self._stop_deadline:
             self._heartbeat.beat(reached=False)
             try:
-                if len(self.loop.in_flight) and not self.lease.is_lost() and time.monotonic() < calls_deadline:
+                if self.loop.in_flight.held and not self.lease.is_lost() and time.monotonic() < calls_deadline:
                     self.loop.drain_once(timeout_s=0.1)
                     continue
-                self.lease.release()
+                self.loop.stop_calls(timeout_s=cancellation_deadline - time.monotonic())
+                self.loop.release_jobs()
                 break
             except StoreUnavailable as error:
                 log.warning("store unavailable while draining", reason=error.reason)

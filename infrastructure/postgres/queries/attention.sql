@@ -34,6 +34,11 @@ WHERE d.state = 'discarded' AND d.kind = 'run' AND r.state = 'dead' AND d.step N
   AND NOT (d.step = 'deliver' AND r.ordinal > 1)
   AND (SELECT bool_and(e.type <> 'OrderClosed') FROM events e WHERE e.stream = 'order-' || d.order_id)
 UNION ALL
+SELECT 'custom_step', r.order_id, concat_ws('-', 'overdue', r.step, r.part, r.ordinal), r.due_at,
+    replace(r.dependency, ':', ' ') || ' overdue', NULL, r.step, r.dependency || ' ' || h.name
+FROM step_runs r JOIN holders h ON h.id = r.holder
+WHERE r.state = 'running' AND r.overdue_epoch = r.epoch
+UNION ALL
 SELECT 'stalled', r.order_id, 'plan-' || r.ordinal, r.due_at, 'not planned', NULL, '', ''
 FROM step_runs r
 WHERE %(stalled)s AND r.state <> 'dead' AND r.step = 'allocate' AND r.due_at <= now() - interval '1 min'

@@ -3,6 +3,7 @@
 import json
 from contextlib import ExitStack
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
@@ -36,6 +37,8 @@ async def asynchronous(order, key): ...
         ({"undo": lambda _order: None}, r"\(order, key\)"),
         ({"when": True}, "`when`"),
         ({"concurrency": 0}, "at least 1"),
+        ({"call_timeout": 30}, "`call_timeout` must be a positive timedelta"),
+        ({"call_timeout": timedelta(hours=2)}, "at most an hour"),
     ],
 )
 def test_an_invalid_definition_names_the_problem(arguments, problem):
@@ -105,6 +108,14 @@ def test_the_undo_has_the_same_key_but_its_own_idempotency_header(erp):
     assert [(line["quantity"], line["amount"], line["text"]) for line in sent["order"]["lines"]] == [
         (2, 666, "For Charles")
     ]
+
+
+def test_a_url_gets_the_steps_own_time_limit(monkeypatch):
+    pool = Mock()
+    monkeypatch.setattr("orderwright.infrastructure.gateways.custom_steps.ConnectionPool", pool)
+    step = CustomStep("erp", before="allocate", run="http://127.0.0.1/orders", call_timeout=timedelta(minutes=2))
+    CustomStepCaller.connect({"erp": step}, ExitStack(), 5)
+    assert pool.call_args.kwargs["deadline_s"] == 120
 
 
 def test_a_remote_host_needs_https():

@@ -3,11 +3,14 @@
 import asyncio
 import threading
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import timedelta
 
+import psycopg
 import pytest
 
 from orderwright import CustomStep, StepResult
+from orderwright.application.attention.health_findings import run_checks
 from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.settings.loader import load
 from orderwright.application.stock.commands import ReceiveStock
@@ -112,6 +115,13 @@ class Installation:
         self.client.submit(ORDER | {"order_id": "other"})
         self.await_outcome("delivered", "other")
 
+    def items(self):
+        return self.runtime.queries.attention.page().items
+
+    def sql(self, statement):
+        with psycopg.connect(self.database) as connection:
+            connection.execute(statement)
+
     def job(self):
         [job] = [job for job in self.store.runs("slow") if job.key.step is Step.CUSTOM]
         return job
@@ -158,3 +168,84 @@ def test_a_steps_own_limit_replaces_the_general_one_also_for_probes(site):
     settings = worker.loop.settings
     assert settings.service_limits["step:erp"].timeout_s == 600
     assert process_config.worker_breaker_limits(site.runtime.settings).slow_services["step:erp"] > 600
+
+
+def test_a_person_hears_of_a_run_until_it_ends(site):
+    site.start(site.erp.blocks, SHORT)
+    site.client.execute(CancelOrder("slow"))
+    await_that(site.items, interval_s=0.05)
+    [item] = site.items()
+    assert (item.kind, item.order_id) == ("custom_step", "slow")
+    assert item.problem == "The call to run the step erp has exceeded its time limit and is still running"
+    assert "restart the worker first" in item.action
+    assert "refused or late steps" in [finding.check for finding in run_checks(site.runtime.queries.attention)]
+    site.erp.gate.set()
+    site.await_outcome("cancelled")
+    assert not site.items()
+
+
+def test_a_person_hears_of_an_undo_that_does_not_end(site):
+    def waits(order, key):
+        site.erp.history.append("pending")
+        return StepResult.pending()
+
+    site.start(waits, SHORT, undo=site.erp.blocks)
+    site.client.execute(CancelOrder("slow"))
+    await_that(site.items, interval_s=0.05)
+    assert "undo the step erp" in site.items()[0].problem
+    assert site.erp.history == ["pending", "started"]
+
+
+def test_a_run_that_never_ends_does_not_block_a_job_that_must_run_alone(site):
+    worker = site.start(site.erp.blocks, SHORT)
+    await_that(site.items, interval_s=0.05)
+    settings = worker.loop.settings
+    worker.apply_settings(replace(settings, paused=frozenset({Step.RISK})))
+    await_that(lambda: worker.loop.settings.paused)
+    site.client.submit(ORDER | {"order_id": "suspect"})
+    site.sql("UPDATE step_runs SET crashes = 2 WHERE order_id = 'suspect'")
+    worker.apply_settings(settings)
+    site.await_outcome("delivered", "suspect")
+
+
+@pytest.mark.parametrize("limit", [SHORT, LONG], ids=["overdue", "in time"])
+def test_a_worker_that_lost_its_lease_keeps_the_job_of_a_running_call(site, limit):
+    worker = site.start(site.erp.blocks, limit)
+    site.client.execute(CancelOrder("slow"))
+    site.sql("UPDATE holders SET expires_at = clock_timestamp()")
+    former = worker.lease.current.epoch
+    worker.lease.renew()
+    await_that(lambda: worker.lease.current_epoch() not in {None, former})
+    site.add_worker("second")
+    site.deliver_another_order()
+    assert site.erp.history == ["started"]
+    assert (site.job().holder, site.job().attempts, site.job().crashes) == (worker.lease.current.id, 1, 0)
+    await_that(lambda: len(site.items()) == (limit == SHORT), interval_s=0.05)
+    site.erp.gate.set()
+    site.await_outcome("cancelled")
+    assert site.erp.history == ["started", "booked", "undone"]
+
+
+def test_a_worker_that_lost_its_lease_cancels_its_coroutines(site):
+    worker = site.start(site.erp.awaits, LONG)
+    site.client.execute(CancelOrder("slow"))
+    site.sql("UPDATE holders SET expires_at = clock_timestamp()")
+    worker.lease.renew()
+    site.await_outcome("cancelled")
+    assert site.erp.history == ["started", "cancelled", "undone"]
+
+
+def test_a_shutdown_cancels_a_coroutine_and_returns_its_attempt(site):
+    site.start(site.erp.awaits, LONG, grace_s=2).stop()
+    site.threads[0].join(30)
+    assert site.erp.history == ["started", "cancelled"]
+    assert (site.job().state, site.job().attempts) == ("ready", 0)
+
+
+def test_a_shutdown_does_not_release_the_job_of_a_running_call(site):
+    site.start(site.erp.blocks, LONG, grace_s=1, lease_s=60).stop()
+    site.threads[0].join(30)
+    site.client.execute(CancelOrder("slow"))
+    site.add_worker("second")
+    site.deliver_another_order()
+    assert site.erp.history == ["started"]
