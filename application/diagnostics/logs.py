@@ -138,7 +138,7 @@ class _StructlogHandler(logging.Handler):
 @lru_cache(maxsize=1024)
 def _installed_package(file: str) -> str | None:
     """Return the top-level name of the installed or standard package that contains the file, if any."""
-    directories = [
+    directories: list[str | PurePath] = [
         *site.getsitepackages(),
         site.getusersitepackages(),
         PurePath(structlog.__file__).parents[1],  # differs after `pip install --target`

@@ -1,0 +1,13 @@
+"""A custom step that logs a line and then fails."""
+
+import logging
+
+from orderwright import CustomStep
+
+
+def _book(_order, _key):
+    logging.getLogger("shop").info("booking the order", extra={"ledger_id": 7})
+    raise ValueError("unknown cost center")
+
+
+step = CustomStep("erp", before="authorize", run=_book)
