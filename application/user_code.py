@@ -5,10 +5,8 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
+from orderwright.application.diagnostics.log_policy import shop_packages
 from orderwright.application.user_calls.django_support import set_up_django
-
-shop_packages: set[str] = set()
-"""The top-level names of the modules that this process has imported as the shop's code."""
 
 
 def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function

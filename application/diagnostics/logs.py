@@ -25,9 +25,8 @@ from uuid import UUID
 
 import structlog
 
+from orderwright.application.diagnostics.log_policy import log_messages, shop_packages
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
-from orderwright.application.user_calls.failures import log_messages
-from orderwright.application.user_code import shop_packages
 from orderwright.domain.id_encoding import decode_id
 
 ALLOWED = frozenset(

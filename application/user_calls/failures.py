@@ -4,14 +4,13 @@ import threading
 from pathlib import PurePath
 from traceback import walk_tb
 
+from orderwright.application.diagnostics.log_policy import log_messages
+
 UNPRINTABLE = "(the message cannot be printed)"
 _MAX_EXCEPTIONS = 5
 _MAX_MESSAGE_LENGTH = 2_000
 _FRAMES_AT_EACH_END = 15
 _CALLING_PACKAGES = {"orderwright", "concurrent"}
-
-log_messages = threading.Event()
-"""Set in development, where the log may show the messages of exceptions."""
 
 
 def is_interrupt(error: BaseException) -> bool:

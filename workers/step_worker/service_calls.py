@@ -24,12 +24,12 @@ import structlog
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers
 from orderwright.application.concurrency.greenlets import GreenletScheduler, run_blocking
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.log_policy import log_messages
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
 from orderwright.application.user_calls.cancellation import current_cancellation
-from orderwright.application.user_calls.failures import log_messages
 from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor

@@ -14,7 +14,8 @@ import urllib3
 
 from orderwright.application import user_code
 from orderwright.application.diagnostics import logs
-from orderwright.application.user_calls.failures import format_frames, log_messages
+from orderwright.application.diagnostics.log_policy import log_messages, shop_packages
+from orderwright.application.user_calls.failures import format_frames
 from tests.kit.paths import ROOT
 
 CARD = "4111111111111111"
@@ -157,7 +158,7 @@ def test_a_library_logs_at_a_level_that_the_shop_has_set(caplog: pytest.LogCaptu
 
 def test_an_installed_package_that_the_settings_name_is_the_shops_code(request: pytest.FixtureRequest) -> None:
     stream = configured(level="debug")
-    request.addfinalizer(lambda: user_code.shop_packages.remove("urllib3"))
+    request.addfinalizer(lambda: shop_packages.remove("urllib3"))
     user_code.import_object("urllib3.util:Retry")
     log_a_url_in_a_library()
     assert "/orders" in stream.getvalue()

@@ -1,0 +1,8 @@
+"""What this process may log about the shop's code. Unlike `logs.py`, this module does not import structlog."""
+
+import threading
+
+log_messages = threading.Event()
+"""Set in development, where the log may show the messages of exceptions."""
+shop_packages: set[str] = set()
+"""The top-level names of the modules that this process has imported as the shop's code."""
