@@ -13,6 +13,7 @@ from hashlib import sha256
 from typing import Any
 from unicodedata import normalize
 
+from orderwright.application.intake.kombu_values import unwrap_values
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, Filter, FilterTerm
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.privacy.customer_keys import CustomerMatch
@@ -123,7 +124,7 @@ def find_messages(
 
 def parts_of(record: DeadLetterRecord) -> list[Part]:
     """Split a message, which may be one JSON document, an array, concatenated documents or JSON Lines."""
-    text = as_utf8(record.body or b"").decode("utf-8", "surrogateescape")
+    text = unwrap_values(as_utf8(record.body or b"")).decode("utf-8", "surrogateescape")
     stripped = text.strip()
     if parts := _documents(stripped[1:-1] if stripped.startswith("[") and stripped.endswith("]") else stripped):
         return parts

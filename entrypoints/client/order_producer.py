@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000  # so that large orders do not cause a timeout
-BROKER_SCHEMES = ("amqp", "amqps", "pgmq")
+BROKER_SCHEMES = ("amqp", "amqps", "pyamqp", "pgmq")
 
 
 class OrderProducer:

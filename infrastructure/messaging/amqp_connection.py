@@ -27,6 +27,7 @@ from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_frame_sanitizer import original_size, tolerant_frames
 from orderwright.infrastructure.messaging.connection import (
+    DIRECT_REPLY_PREFIX,
     SEND_PAUSES_S,
     BrokerConnection,
     BrokerTimeout,
@@ -153,6 +154,12 @@ class AmqpConnection(BrokerConnection):
                 if is_fatal or self._node is nodes[-1] or monotonic() >= deadline:
                     if isinstance(error, ssl.SSLError):
                         raise explain_tls_error(error, self._node) from error
+                    if isinstance(error, OSError):
+                        tried = ", ".join(map(host_and_port, nodes[: nodes.index(self._node) + 1]))
+                        raise ConnectionError(
+                            f"cannot connect to RabbitMQ at {tried} ({error.strerror or error}); check that it is "
+                            "running and that broker_url is correct"
+                        ) from error
                     raise
                 self.collect()
 
@@ -237,8 +244,10 @@ class AmqpConnection(BrokerConnection):
 
     def send_replies(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         """Send replies in one batch and return the undelivered ones. Retry rejected but not unroutable messages."""
-        lost: list[Outbound] = []
-        remaining = messages
+        direct = {message.queue for message in messages if message.queue.startswith(DIRECT_REPLY_PREFIX)}
+        disconnected = {address for address in direct if not self._is_client_connected(address)}
+        lost = [message for message in messages if message.queue in disconnected]
+        remaining = [message for message in messages if message.queue not in disconnected]
         for pause_s in SEND_PAUSES_S:
             sleep(pause_s)
             rejected = self.transmit(remaining)
@@ -247,6 +256,16 @@ class AmqpConnection(BrokerConnection):
             if not remaining:
                 break
         return [*lost, *remaining]
+
+    def _is_client_connected(self, address: str) -> bool:
+        """Check a direct reply-to address, because RabbitMQ silently discards a reply to a client that has left."""
+        try:
+            return self.depth(address) is not None
+        except amqp.exceptions.InternalError:  # RabbitMQ 3.10 closes the connection if the address has an unknown node
+            self.collect()
+            self._confirms = None
+            self.open()
+            return False
 
     def _renew_channel(self) -> None:
         """Replace the channel. After a queue leader fails, a channel can reject messages forever (seen on 3.10)."""

@@ -38,7 +38,7 @@ class BrokerTimeout(ConnectionError):
 
 
 class BrokerConnection(ABC):
-    """A connection that is usable from `open` until `close` or its first error. It never reconnects."""
+    """A connection that is usable from `open` until `close` or the first error that it raises."""
 
     transport_class: ClassVar[type]
 

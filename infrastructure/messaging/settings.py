@@ -18,6 +18,7 @@ from orderwright.domain.errors import Misconfigured
 KIND_BY_SCHEME: dict[str, Literal["amqp", "memory", "pgmq"]] = {
     "amqp": "amqp",
     "amqps": "amqp",
+    "pyamqp": "amqp",
     "memory": "memory",
     "pgmq": "pgmq",
 }
@@ -76,10 +77,11 @@ class BrokerSettings:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """The URL of every node."""
+        """The URL of every node. `pyamqp://`, which is kombu's other name for `amqp://`, becomes the latter."""
         if self.kind != "amqp":
             return (self.url,)
-        return tuple(node for part in self.current_url.split(";") if (node := part.strip()))
+        nodes = [part.strip() for part in self.current_url.split(";")]
+        return tuple(re.sub(r"(?i)^pyamqp://", "amqp://", node) for node in nodes if node)
 
     @property
     def unencrypted_hosts(self) -> tuple[str, ...]:

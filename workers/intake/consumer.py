@@ -7,7 +7,7 @@ The consumer acknowledges a message only after storing the orders and replying. 
 broker delivers the message again. The consumer then skips the orders that it has already stored.
 
 If the consumer cannot parse a message, it stores the message as a dead letter for an operator to review. It also stores
-a rejected order as a dead letter if there is no `reply_to` queue to report the rejection to. The consumer masks payment
+a rejected order as a dead letter unless the rejection has reached the `reply_to` queue. The consumer masks payment
 card numbers in these dead letters.
 """
 
@@ -27,6 +27,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.files.text_files import UnreadableTextError, decode_text
+from orderwright.application.intake.kombu_values import unwrap_values
 from orderwright.application.intake.outcomes import Outcome, Refused
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Consumer, Inbound
 from orderwright.application.submission import (
@@ -40,7 +41,7 @@ from orderwright.application.submission import (
     unreadable,
 )
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused, IntakeClosed, StoreUnavailable
-from orderwright.workers.intake.replies import ReplySender, can_reply
+from orderwright.workers.intake.replies import ReplySender
 
 log = structlog.get_logger()
 
@@ -214,15 +215,15 @@ class IntakeConsumer:
     def _reply(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
         self._replies.reply(message.inbound, outcomes, partial(self._acknowledge, message, outcomes))
 
-    def _acknowledge(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
-        """Acknowledge or dead-letter the message after any reply has been sent."""
+    def _acknowledge(self, message: ParsedMessage, outcomes: Sequence[Outcome], *, is_delivered: bool) -> None:
+        """Acknowledge or dead-letter the message. `is_delivered` says whether a reply reached the sender's queue."""
         inbound = message.inbound
         results = zip(message.documents, outcomes, strict=True)
         refused = [(document, outcome) for document, outcome in results if isinstance(outcome, Refused)]
         if message.is_unreadable():
             reason = "; ".join(_reason(outcome) for _, outcome in refused)
             self._dead_letter(inbound, partial(self._dead_letters, inbound, reason))
-        elif refused and not can_reply(inbound):
+        elif refused and not is_delivered:
             self._dead_letter(inbound, partial(self._dead_letters.refused, inbound, redact_card_data(refused)))
         else:
             inbound.ack()
@@ -299,8 +300,15 @@ def _split_concatenated(text: str) -> Sequence[bytes]:
 
 
 def _parse_document(document: bytes) -> OrderSubmission | Refusal:
+    """Parse an order. Unwrap kombu's values only if that fails, because valid custom `fields` can look like one."""
     try:
         return parse_order(document)
+    except Refusal as refusal:
+        unwrapped = unwrap_values(document)
+        if unwrapped == document:
+            return refusal
+    try:
+        return parse_order(unwrapped)
     except Refusal as refusal:
         return refusal
 

@@ -4,7 +4,8 @@ This module first sends the reply and then acknowledges the client's message. Af
 client may receive the reply twice.
 
 If sending fails, this module retries for as long as a client waits by default, and then discards the reply. An accepted
-order remains stored. If the client submits that order again, the new reply reports a duplicate order.
+order remains stored. If the client submits that order again, the new reply reports a duplicate order. The caller learns
+whether each reply reached its queue, so that it can keep a rejected order of which the client was not told.
 
 The client names the reply queue in `reply_to`, which is untrusted input. The queue must already exist, so that a client
 cannot make Orderwright create queues. The queue must not be one of Orderwright's internal queues, so that a client
@@ -12,10 +13,10 @@ cannot inject messages there.
 """
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from queue import Empty, Full, Queue
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 import structlog
 
@@ -34,17 +35,17 @@ RETRY_TIMEOUT_S = 10.0
 """How long to retry a reply. Matches the timeout of `OrderProducer`."""
 
 
+class OnDone(Protocol):
+    """The completion callback of a reply."""
+
+    def __call__(self, *, is_delivered: bool) -> None: ...
+
+
 class PendingReply(NamedTuple):
     """An outgoing reply and its completion callback."""
 
     message: Outbound
-    on_done: Callable[[], None]
-
-
-def can_reply(inbound: Inbound) -> bool:
-    """Return whether the message names a permitted reply queue."""
-    name = inbound.reply_to or ""
-    return bool(name) and (name.startswith(REPLY_QUEUE_PREFIX) or not name.startswith(QUEUE_PREFIX))
+    on_done: OnDone
 
 
 class ReplySender:
@@ -69,15 +70,14 @@ class ReplySender:
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
-    def reply(self, inbound: Inbound, outcomes: Sequence[Outcome], on_done: Callable[[], None] | None = None) -> None:
+    def reply(self, inbound: Inbound, outcomes: Sequence[Outcome], on_done: OnDone) -> None:
         """Queue a reply with one JSON line per order, in message order. Never blocks.
 
-        `on_done` runs after the reply is sent or dropped, or immediately if there is no reply queue. By default it
-        acknowledges the message.
+        `on_done` runs after the reply is sent or dropped, or immediately if there is no reply queue. Its argument
+        says whether the reply reached its queue.
         """
-        on_done = on_done or inbound.ack
-        if not can_reply(inbound) or inbound.reply_to is None:
-            on_done()
+        if not inbound.reply_to or _is_internal(inbound.reply_to):
+            on_done(is_delivered=False)
             return
         message = Outbound(
             queue=inbound.reply_to,
@@ -89,15 +89,16 @@ class ReplySender:
             self._pending.put_nowait(PendingReply(message, on_done))
         except Full:
             self.dropped += 1
-            on_done()
+            on_done(is_delivered=False)
 
     def _run(self) -> None:
         while replies := self._next_batch():
             reach("before_reply")
-            self._send([reply.message for reply in replies])
+            undelivered = self._send([reply.message for reply in replies])
+            lost = set(map(_identity, undelivered))
             for reply in replies:
                 reach("after_reply_before_ack")
-                reply.on_done()
+                reply.on_done(is_delivered=_identity(reply.message) not in lost)
 
     def _next_batch(self) -> list[PendingReply]:
         """Wait for replies and return a batch. Return an empty list once stopped."""
@@ -109,8 +110,11 @@ class ReplySender:
                     replies.append(reply)
         return replies
 
-    def _send(self, replies: Sequence[Outbound]) -> None:
-        """Publish replies, retrying until the client's timeout. Try only once during a known broker outage."""
+    def _send(self, replies: Sequence[Outbound]) -> Sequence[Outbound]:
+        """Publish replies and return the undelivered ones.
+
+        Retry until the client's timeout, but try only once during a known broker outage.
+        """
         backoff = Backoff(within_s=0.0 if self._broker_unavailable else RETRY_TIMEOUT_S)
         while True:
             try:
@@ -119,13 +123,22 @@ class ReplySender:
                 if backoff.is_expired() or self._stop.wait(backoff.next_delay()):
                     self._broker_unavailable = True
                     self._drop(replies, str(error))
-                    return
+                    return replies
             else:
                 self._broker_unavailable = False
                 self._drop(undeliverable, "the reply queue does not exist or is full")
-                return
+                return undeliverable
 
     def _drop(self, replies: Sequence[Outbound], reason: str) -> None:
         if replies:
             self.dropped += len(replies)
             log.warning("could not send replies to order submissions", count=len(replies), reason=reason)
+
+
+def _is_internal(queue: str) -> bool:
+    return queue.startswith(QUEUE_PREFIX) and not queue.startswith(REPLY_QUEUE_PREFIX)
+
+
+def _identity(reply: Outbound) -> tuple[str, str | None, bytes]:
+    """Identify a reply without its headers, to which the publisher may have added a signature."""
+    return reply.queue, reply.correlation_id, reply.body

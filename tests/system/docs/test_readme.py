@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from kombu import Connection
 
 from tests.kit.docs.page import Page, run, run_script
 from tests.kit.paths import ROOT
@@ -58,8 +59,12 @@ def test_the_kombu_producer_submits_the_order(tmp_path: Path, database: str, rab
     README.write_files(tmp_path)
     [producer] = README.blocks("python")
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": rabbitmq})
+    script = shlex.join([sys.executable, "-c", producer])
+    with Connection(rabbitmq) as connection:
+        connection.channel().queue_delete("ow_orders")
+    assert "NO_ROUTE" in run_script(f"! {script} 2>&1", tmp_path, ORDERWRIGHT_BROKER_URL=rabbitmq).stdout
     run(program, "broker setup")
-    run_script(shlex.join([sys.executable, "-c", producer]), tmp_path, ORDERWRIGHT_BROKER_URL=rabbitmq)
+    run_script(script, tmp_path, ORDERWRIGHT_BROKER_URL=rabbitmq)
     with program.running("intake"):
         await_that(lambda: "OrderPlaced" in program.call("orders", "timeline", "WEB-1001").out, within_s=60)
 

@@ -1,8 +1,10 @@
 """Export and erasure act on the right person."""
 
 import json
+from uuid import uuid4
 
 import pytest
+from kombu.utils.json import dumps
 
 
 def test_a_numeric_customer_id_does_not_match_another_persons_total_or_order_id(site):
@@ -56,3 +58,10 @@ def test_other_peoples_orders_in_the_same_message_are_neither_exported_nor_lost(
     assert message["text"] == ada
     assert "the other orders of dead letter 1 are now in dead letter 2" in site.erase("c1")
     assert site.readable_messages() == {2: bruno}
+
+
+def test_a_rejected_order_is_found_by_a_uuid_that_kombu_has_wrapped(site):
+    customer_id = uuid4()
+    site.reject(dumps(json.loads(site.order("A")) | {"customer_id": customer_id}))
+    site.erase(str(customer_id))
+    assert not site.readable_messages()

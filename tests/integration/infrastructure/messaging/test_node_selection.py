@@ -91,3 +91,17 @@ def test_guest_logins_and_unencrypted_hosts_are_detected() -> None:
     assert settings.guest_hosts == ("one.example", "127.0.0.1")
     assert BrokerSettings(url="amqps://worker:secret@one.example").unencrypted_hosts == ()
     assert BrokerSettings(url="pgmq://").guest_hosts == BrokerSettings(url="memory://").unencrypted_hosts == ()
+
+
+def test_pyamqp_is_another_name_for_unencrypted_amqp() -> None:
+    settings = BrokerSettings(url=f"py{ONE};{TWO}")
+    assert (settings.nodes, settings.unencrypted_hosts) == ((ONE, TWO), ("one.example", "two.example"))
+
+
+def test_a_refused_connection_names_the_address_but_not_the_password() -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        with pytest.raises(BrokerUnavailable, match=f"cannot connect to RabbitMQ at {address} .*broker_url") as raised:
+            connect(BrokerSettings(url=f"amqp://user:secret@{address}//")).declare([])
+    assert "secret" not in str(raised.value)

@@ -131,6 +131,15 @@ def test_rejection_without_a_reply_queue_is_dead_lettered(harness: IntakeHarness
     assert any("more than 100 orders" in reason for _, reason in harness.dead_letters)
 
 
+@pytest.mark.parametrize("reply_to", ["gone", "ow_risk"])
+def test_only_a_rejection_that_reached_no_queue_is_dead_lettered(harness: IntakeHarness, reply_to: str) -> None:
+    harness.send(line("A", total=1), reply_to=REPLY_QUEUE)
+    harness.send(line("B"), reply_to=reply_to)
+    harness.send(line("C", total=1), reply_to=reply_to)
+    await_that(lambda: bool(harness.dead_letters))
+    assert [body for body, _ in harness.dead_letters] == [line("C", total=1)]
+
+
 def test_only_rejected_orders_of_a_message_are_dead_lettered(harness: IntakeHarness) -> None:
     wrong, with_card = line("B", total=1), line("C", note="4111 1111 1111 1111")
     harness.send(b"\n".join([line("A"), wrong, b"{", with_card, line("D"), wrong, with_card[:-1]]))
@@ -235,36 +244,28 @@ class FlakyPublisher:
         return []
 
 
-def request_message(correlation_id: str = "", done: list[str] | None = None) -> Inbound:
-    settled = [] if done is None else done
-    return Inbound(
-        queue=INTAKE_QUEUE,
-        body=b"",
-        reply_to=REPLY_QUEUE,
-        correlation_id=correlation_id,
-        ack=lambda: settled.append(correlation_id),
-    )
+REQUEST = Inbound(queue=INTAKE_QUEUE, body=b"", reply_to=REPLY_QUEUE, correlation_id="7")
 
 
 def test_unsendable_replies_are_dropped() -> None:
     replies = ReplySender(FlakyPublisher(failures=inf))  # type: ignore[arg-type]
     replies.start()
-    done: list[str] = []
+    done: list[bool] = []
     for _ in range(20_000):
-        replies.reply(request_message(done=done), [Accepted(order_id="A")])
+        replies.reply(REQUEST, [Accepted(order_id="A")], lambda *, is_delivered: done.append(is_delivered))
     assert replies.stop(DEADLINE_S)
-    assert (replies.dropped, len(done)) == (20_000, 20_000)
+    assert (replies.dropped, done) == (20_000, [False] * 20_000)
 
 
 def test_message_is_acknowledged_only_after_its_reply() -> None:
-    publisher, done = FlakyPublisher(failures=2), list[str]()
+    publisher, done = FlakyPublisher(failures=2), list[bool]()
     publisher.unblock.clear()
     replies = ReplySender(publisher)  # type: ignore[arg-type]
     replies.start()
-    replies.reply(request_message("7", done), [Accepted(order_id="A")])
+    replies.reply(REQUEST, [Accepted(order_id="A")], lambda *, is_delivered: done.append(is_delivered))
     assert done == []
     publisher.unblock.set()
-    await_that(lambda: done == ["7"])
+    await_that(lambda: done == [True])
     assert [answer.correlation_id for answer in publisher.sent] == ["7"]
     assert replies.stop(DEADLINE_S)
     assert replies.dropped == 0
