@@ -21,7 +21,10 @@ class TimelineEvent(Event, frozen=True):
 
     def summary(self) -> str:
         """Return a one-line description without personal data: no names, addresses, notes, tokens or user names."""
-        return str(self._summary())
+        try:
+            return str(self._summary())
+        except KeyError:  # a client has no words for a value from a newer server
+            return type(self).__name__
 
     def _summary(self) -> str:
         """Return the description, as a `Text` if it has a SKU, an amount or a time."""

@@ -3,16 +3,15 @@
 from datetime import datetime
 from typing import Annotated, Any
 
-from msgspec import Meta, Struct, convert, json
+from msgspec import Meta, Struct, convert
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
 from orderwright.application.feed.envelope import Envelope, from_recorded
 from orderwright.application.feed.reader import read_pages, type_names
+from orderwright.application.feed.tolerant_reader import read_event
 from orderwright.application.ports.event_feed import EventFilter, FeedPage
-from orderwright.domain.errors import Misconfigured
-from orderwright.domain.event_types import EVENT_TYPES
 
 
 class FeedEvent(Struct, frozen=True, kw_only=True):
@@ -28,12 +27,7 @@ class FeedEvent(Struct, frozen=True, kw_only=True):
     sku: str | None
 
     def to_envelope(self) -> Envelope[Any]:
-        if self.type not in EVENT_TYPES:
-            raise Misconfigured(
-                f"this client does not know the event type {self.type}; upgrade the client, or pass `types` to "
-                "read only the event types that it knows"
-            )
-        event = json.decode(json.encode(self.event), type=EVENT_TYPES[self.type])
+        event = read_event(self.type, self.event)
         return Envelope(self.position, self.recorded_at, event, self.order_id, self.parcel, self.warehouse, self.sku)
 
 

@@ -24,6 +24,15 @@ E = TypeVar("E")
 E_co = TypeVar("E_co", covariant=True)
 
 
+class UntypedEvent(Struct, frozen=True, kw_only=True):
+    """An event from a newer server whose type or structure this client does not know."""
+
+    type: str
+    """The server's name for the event type."""
+    data: dict[str, Any]
+    """The event's JSON object."""
+
+
 class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     """An event with its log position and time. Order IDs and SKUs appear exactly as the shop submitted them.
 
@@ -48,12 +57,15 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
 
     @property
     def type(self) -> str:
-        """The name of the event's class, such as `OrderPlaced`."""
-        return type(self.event).__name__
+        """The name of the event's type, such as `OrderPlaced`."""
+        return self.event.type if isinstance(self.event, UntypedEvent) else type(self.event).__name__
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON object that `orderwright events` prints."""
-        return {"position": self.position, "type": self.type, **to_builtins(self)}
+        document = {"position": self.position, "type": self.type, **to_builtins(self)}
+        if isinstance(self.event, UntypedEvent):
+            document["event"] = document["event"]["data"]
+        return document
 
     def __iter__(self) -> Iterator[tuple[str, Any]]:
         """Yield the items of `to_dict`. FastAPI calls `dict()` on an object of an unknown type."""

@@ -22,7 +22,6 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.key_spellings import check_key
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused, to_refusal
 from orderwright.application.orders.emails import OrderEmail
 from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
@@ -480,6 +479,7 @@ class Client:
 
         Returns:
             An iterator of envelopes. Without `follow`, it ends after the events that existed when iteration began.
+            An event from a newer server can have new enum values, or be an `UntypedEvent`.
 
         Raises:
             Transient: An outage interrupted the iteration. To resume, pass the last `position` as `after`.
@@ -574,7 +574,8 @@ class Client:
         self, after: int, types: Iterable[type[Event] | str], order_id: str | None, *, follow: bool
     ) -> Iterator[tuple[FeedEvent, ...] | float]:
         """Yield pages of events, and the seconds to pause before the next poll."""
-        names = sorted(type_names([types] if isinstance(types, str) else types))
+        kinds = [types] if isinstance(types, str) else types
+        names = sorted({kind if isinstance(kind, str) else kind.__name__ for kind in kinds})  # the server checks them
         end, advanced_at = inf, time.monotonic()
         while after < end and not (follow and self._closed):
             page = self._call(events.list_events, after=after, types=names, order_id=order_id)

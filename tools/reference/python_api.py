@@ -9,7 +9,7 @@ from msgspec import Struct
 
 import orderwright
 from orderwright import adapters, commands, imports, models, outbox, testing
-from orderwright.events import Envelope
+from orderwright.events import Envelope, UntypedEvent
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
 LINE_LENGTH = 100
@@ -26,8 +26,9 @@ def blocks() -> list[str]:
             if described.get(name) is not value:  # two modules can export one class
                 result += [f"### {name}", *_describe(value, name)]
                 described[name] = value
-    events = "Exports `Envelope`, the base class `Event`, and every class in the [event reference](events.md)."
-    return [*result, "## orderwright.events", events, "### Envelope", *_describe(Envelope)]
+    events = "Exports the classes below, the base class `Event`, and every class in the [event reference](events.md)."
+    result += ["## orderwright.events", events]
+    return [*result, "### Envelope", *_describe(Envelope), "### UntypedEvent", *_describe(UntypedEvent)]
 
 
 def _describe(cls: object, exported_as: str = "") -> list[str]:  # noqa: PLR0911 - one case per kind of object
