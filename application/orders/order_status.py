@@ -1,6 +1,7 @@
 """Summarize an order's status in one sentence: what blocks the order, or what happens next."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
@@ -165,7 +166,10 @@ def _stuck(order: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stalled
     if unpaid_parcel_numbers(view):
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
-        return describe_holds(view) or BlockingReason(
+        with suppress(Exception):  # the needs-attention rule for holds fails likewise, and its item reports that
+            if described := describe_holds(view):
+                return described
+        return BlockingReason(
             "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
         )
     if stalled:

@@ -19,7 +19,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
 from orderwright.domain.process import CommentAdded, DelayEmailPrepared, OrderView, StepSucceeded
-from orderwright.domain.process.attention.order_problems import Rule, items_of, order_rules
+from orderwright.domain.process.attention.order_problems import Rule, items_of, items_with_rules
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.order_view import with_originals
 from orderwright.domain.process.core.shop_connection import ParcelReported, ShopOrderRead
@@ -91,4 +91,4 @@ def dated_items(order_id: str, histories: Mapping[str, Sequence[RecordedEvent]])
     view = view_at(inf)
     history = [recorded for order in (view, *view.originals) for recorded in histories[order.order_id]]
     history.sort(key=lambda recorded: recorded.position)
-    return [(item, since(rule, item.key)) for rule in order_rules() for item in items_of(rule, view)]
+    return [(item, since(rule, item.key)) for item, rule in items_with_rules(view)]

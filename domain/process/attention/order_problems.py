@@ -1,9 +1,11 @@
 """Collect an order's problems that need an operator's action, such as a disputed payment or a lost parcel.
 
 Each subject finds its own items. The items here need several subjects: unpaid parcels, checks of goods, and holds.
+If a rule fails for an order, that failure is an item of the order, and the other rules still apply.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from traceback import walk_tb
 
 from msgspec.structs import replace
 
@@ -47,7 +49,7 @@ def order_items(view: OrderView) -> list[Item]:
     The `attention` read model stores the results. If you change a rule or its messages, add a database migration
     that resets that read model.
     """
-    items = [item for rule in order_rules() for item in items_of(rule, view)]
+    items = [item for item, _ in items_with_rules(view)]
     if view.is_erased:
         for index, item in enumerate(items):
             advice, actions = after_erasure(view.order_id, item.action, item.actions)
@@ -55,9 +57,40 @@ def order_items(view: OrderView) -> list[Item]:
     return items
 
 
+def items_with_rules(view: OrderView) -> list[tuple[Item, Rule]]:
+    """Return one item per key, with the first rule that finds it."""
+    by_key: dict[str, tuple[Item, Rule]] = {}
+    for rule in order_rules():
+        for item in items_of(rule, view):
+            by_key.setdefault(item.key, (item, rule))
+    return list(by_key.values())
+
+
 def items_of(rule: Rule, view: OrderView) -> list[Item]:
-    """Return the problems that one rule finds, except the dismissed ones."""
-    return [item for item in rule(view) if item.key not in view.process.dismissed] if view.order.placed else []
+    """Return the problems that one rule finds, except the dismissed ones, or else the rule's failure."""
+    if not view.order.placed:
+        return []
+    try:
+        return [_require_action(item) for item in rule(view) if item.key not in view.process.dismissed]
+    except Exception as error:  # noqa: BLE001 - one order's data must not stop the list or a page
+        return [failure_item(view.order_id, error)]
+
+
+def failure_item(order_id: str, error: Exception) -> Item:
+    """Return the item for a caught exception. It omits the exception's message, which may have personal data.
+
+    The item cannot be dismissed, because it may stand for one that cannot, such as money owed.
+    """
+    *_, (frame, _line) = walk_tb(error.__traceback__)
+    cause = f"{type(error).__name__} in {frame.f_code.co_qualname}"
+    return Item(
+        kind=Kind.INTERNAL_ERROR,
+        key="internal-error",
+        tag="internal error",
+        problem=f"Orderwright could not list all problems of this order ({cause})",
+        action="Check its payments, parcels and holds yourself, and report this error as a bug.",
+        actions=(Action(ActionName.SHOW_ORDER, order_id),),
+    )
 
 
 def order_rules() -> tuple[Rule, ...]:
@@ -93,6 +126,12 @@ def order_rules() -> tuple[Rule, ...]:
         _hold_items,
         orders.failed_email_items,
     )
+
+
+def _require_action(item: Item) -> Item:
+    if not item.actions:
+        raise ValueError(f"the item {item.key} has no action")
+    return item
 
 
 def _unpaid_items(view: OrderView) -> Iterator[Item]:

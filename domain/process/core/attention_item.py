@@ -217,6 +217,7 @@ class Kind(StrEnum):
     CUSTOM_STEP = "custom_step"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
+    INTERNAL_ERROR = "internal_error"
     UNKNOWN_SKU = "unknown_sku"
     TRANSFER_NEEDED = "transfer_needed"
     OVERDUE_DELIVERY = "overdue_delivery"

@@ -1,8 +1,10 @@
 """Maintains the read model that lists each order's unresolved problems, so that an operator can review them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Annotated
 
-from msgspec import to_builtins
+from msgspec import Meta, json, to_builtins
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.store import RecordedEvent
@@ -14,13 +16,19 @@ from orderwright.application.projections.order_problems import (
     linked_orders,
 )
 from orderwright.application.projections.projection import Projection, SqlRowStore, Table
-from orderwright.domain.process.core.attention_item import Item
+from orderwright.domain.process.attention.order_problems import failure_item
+from orderwright.domain.process.core.attention_item import Action, Item
 from orderwright.domain.streams import ORDER_CATEGORIES
-from orderwright.domain.text import Part, Text
+from orderwright.domain.text import Part, Text, encode_text
 from orderwright.infrastructure.postgres.projections.order_histories import ORDERS_PER_READ, read_histories
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("attention")
+_MAX_KEY_BYTES = 2_600  # a B-tree entry holds 2,704 bytes, including the kind and the time
+
+_Row = tuple[object, ...]
+_Bigint = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
+_COLUMNS = json.Decoder(tuple[list[str], tuple[_Bigint | None, str | None], list[Action], dict[str, list[Part]]])
 
 
 class Attention(Projection):
@@ -49,15 +57,40 @@ class Attention(Projection):
 
     def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
         histories = _with_linked_orders(store, order_ids, up_to=up_to)
-        rows = []
-        for order_id, history in histories.items():
-            for item, since in dated_items(order_id, histories):
-                texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
-                amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
-                documents = to_builtins([item.actions, _parts(item)])
-                rows.append((order_id, *texts, *amount, since, history[0].position, *documents))
+        rows = [row for order_id in histories for row in _rows(order_id, histories)]
         store.execute(_SQL["clear"], {"orders": list(histories)}, prepare=False)
         store.insert(self.items, rows)
+
+
+def _rows(order_id: str, histories: Mapping[str, Sequence[RecordedEvent]]) -> list[_Row]:
+    """Return an order's rows. A failure to compute or encode an item becomes an item, so that the list continues."""
+    history = histories[order_id]
+    try:
+        items = dated_items(order_id, histories)
+    except Exception as error:  # noqa: BLE001 - listed as an item
+        items = [(failure_item(order_id, error), history[-1].recorded_at)]
+    rows: dict[str, _Row] = {}
+    for item, since in items:
+        try:
+            rows[item.key] = _encode_item(order_id, item, since, history[0].position)
+        except Exception as error:  # noqa: BLE001 - listed as an item
+            failure = failure_item(order_id, error)
+            rows[failure.key] = _encode_item(order_id, failure, since, history[0].position)
+    return list(rows.values())
+
+
+def _encode_item(order_id: str, item: Item, since: datetime, placed_position: int) -> _Row:
+    """Return an item's row. Raise an exception if PostgreSQL would refuse it, or if a query could not decode it."""
+    texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
+    amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
+    documents = to_builtins([item.actions, _parts(item)])
+    encoded = json.encode([texts, amount, *documents], enc_hook=encode_text)
+    _COLUMNS.decode(encoded)
+    if rb"\u0000" in encoded.replace(rb"\\", b""):
+        raise ValueError("the item contains a NUL character")
+    if len(f"{order_id}{item.key}".encode()) > _MAX_KEY_BYTES:
+        raise ValueError("the item's key is too long for an index")
+    return (order_id, *texts, *amount, since, placed_position, *documents)
 
 
 def _parts(item: Item) -> dict[str, tuple[Part, ...]]:

@@ -5,6 +5,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention.order_problems import order_rules
 from orderwright.domain.process.payments.balance import balance
 from tests.kit.shop.connected import STAFF
 
@@ -236,6 +237,22 @@ def test_a_refused_parcel_has_one_item_and_no_refund(connect_in_memory, steps):
             shop.follow_advice(order, true={"goods_are_back"})
         shop.settle()
     assert (shop.problems(), shop.fake.available("CUP"), outcome(shop.view(order))) == ([], 20, ("settled", None))
+
+
+@only_woocommerce
+def test_a_refused_parcel_whose_goods_are_in_a_return_has_one_item(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, publish_stock=True, include_unpaid=True)
+    order = delivered(shop, {"CUP": 2}, method="cod")
+    shop.execute(c.CreateReturn, order, lines={1: 2})
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned", correct=True)
+    shop.settle()
+    assert [item.key for rule in order_rules() for item in rule(shop.view(order))] == ["parcel-1"]
+    shop.follow_advice(order, true={"goods_are_back"})
+    shop.settle()
+    assert shop.problems() == ["Parcel 1 was returned unpaid, but the order is not cancelled in the shop"]
+    shop.fake.cancel(order)
+    shop.settle()
+    assert (shop.problems(), shop.fake.available("CUP")) == ([], 20)
 
 
 @only_woocommerce

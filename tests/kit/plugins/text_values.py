@@ -1,6 +1,7 @@
 """Fail a test in which the product builds a sentence that has lost a value, as an f-string does with a `Text`.
 
-The plugin sees the needs-attention items of every test that runs the product in its own process.
+The plugin sees the needs-attention items of every test that runs the product in its own process. It also lets a
+rule's exception fail the test, where the product would list it as an item.
 """
 
 import re
@@ -28,6 +29,10 @@ def _items_carry_their_values():
             assert not lost_values(item.tag, item.problem, item.action), "build this sentence with `Text`"
         return items
 
+    def reraise(_order_id, error):
+        raise error
+
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(order_problems, "items_of", checked)
+        patch.setattr(order_problems, "failure_item", reraise)
         yield
