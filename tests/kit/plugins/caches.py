@@ -1,4 +1,4 @@
-"""Pytest plugin that caches what a real process builds once, but that each test would build again."""
+"""Pytest plugin for what a real process sets up once: it caches what is slow, and resets what tests must not share."""
 
 from collections.abc import Iterator
 from functools import cache
@@ -6,6 +6,14 @@ from functools import cache
 import jinja2
 import pytest
 import typer.main
+
+from orderwright.application.diagnostics.log_policy import log_messages
+
+
+@pytest.fixture(autouse=True)
+def _log_as_in_production() -> None:
+    """An earlier test may have run a command without a master key in this process."""
+    log_messages.clear()
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -9,6 +9,7 @@ from kombu import Connection
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright import Client
+from tests.kit.checker.decryption import MASTER_KEY
 from tests.kit.orders import order_document
 from tests.kit.waiting import await_that
 
@@ -128,13 +129,15 @@ def test_the_project_loads_while_orderwrights_database_is_down(shop, python):
         assert "no issues" in python("-m", "django", "check", DATABASE_URL=url)
 
 
-def test_steps_survive_a_cancellation_and_closed_connections(shop, program, database, broker):
+def test_steps_survive_a_cancellation_and_closed_connections(shop, program, database, broker, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY", MASTER_KEY)
     services = {"PAYMENT": "none", "RISK": "none", "MAIL": "none", "CARRIER": "manual", "WAREHOUSE": "manual"}
     settings = {f"ORDERWRIGHT_{name}_SERVICE": value for name, value in services.items()} | {
         "DJANGO_SETTINGS_MODULE": "store.settings",
         "ORDERWRIGHT_CUSTOM_STEPS": "store.steps:regular,store.steps:other",
         "ORDERWRIGHT_BACKOFF_S": "0.05",
         "ORDERWRIGHT_ATTEMPTS": "3",
+        "ORDERWRIGHT_MASTER_KEY": MASTER_KEY,  # in development, the log would show the exception's message
     }
     with program.running("worker", **settings) as worker, Client.connect(database) as client:
         client.submit_many([order_document("exempt"), order_document("failing", email="customer@example.com")])

@@ -14,7 +14,7 @@ import urllib3
 
 from orderwright.application import user_code
 from orderwright.application.diagnostics import logs
-from orderwright.application.diagnostics.log_policy import log_messages, shop_packages
+from orderwright.application.diagnostics.log_policy import shop_packages
 from orderwright.application.user_calls.failures import format_frames
 from tests.kit.paths import ROOT
 
@@ -29,7 +29,6 @@ def _restore_logging() -> Iterator[None]:
     yield
     root.handlers[:] = handlers
     root.setLevel(level)
-    log_messages.clear()
     structlog.reset_defaults()
 
 
