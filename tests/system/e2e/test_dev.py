@@ -54,7 +54,7 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
         assert standalone.call("reconcile", *data_dir).code == 0
         findings = standalone.call("doctor", "--json", *data_dir).json()
         assert [finding["state"] for finding in findings if finding["check"] == "gateway"] == ["ok"]
-        suggested = re.findall(r"^  (\S+ -m orderwright (\w+).*)", dev.log.read_text(), re.MULTILINE)
+        suggested = re.findall(r"^  (\S.* -m orderwright (\w+).*)", dev.log.read_text(), re.MULTILINE)
         assert {"stock", "submit", "orders", "tokens"} <= {name for _, name in suggested}
         for line, _ in suggested:
             assert (result := shell.call(line)).code == 0, f"{line}: {result.err}"

@@ -134,7 +134,7 @@ def test_another_account_cannot_reach_the_socket(public_directory: Path) -> None
     with EmbeddedPostgres(public_directory) as address:
         result = subprocess.run(
             ["ls", str(address.socket_directory)],
-            user=NOBODY,
+            user=NOBODY - 1,  # the server itself can run as `nobody`
             group=NOBODY,
             extra_groups=[],
             capture_output=True,
