@@ -180,7 +180,7 @@ class AttentionQuery:
                 actions = [Action(ActionName.CHECK_SHOP, service=subject)]
             else:
                 actions = [Action(ActionName.SHOW_BREAKER, service=name)]
-                if order_id := self.breakers.last_failed_order(name):  # only an order can decrypt the error's message
+                if order_id := self.breakers.failing_order(name):  # only an order can decrypt the error's message
                     advice += f" The order {decode_id(order_id)} shows the full error."
                     actions.append(Action(ActionName.SHOW_ORDER, order_id))
             state = _describe(breaker, operator)

@@ -1,11 +1,15 @@
 """Circuit breakers and rate limits. Each external service has one breaker, which all workers share.
 
+The rule: a failed call counts against the service, unless the service has worked for other jobs since this job first
+failed. It then counts against the job. Too many failures of the service open the breaker, and too many failures of a
+job make it a dead letter. An open breaker probes with jobs that have not failed yet, and one success ends the outage.
+
 States:
 
-- Closed: workers call the service normally. Too many failures open the breaker.
-- Open: workers make no calls. The breaker becomes half-open after a timeout, which grows each time the breaker reopens.
-- Half-open: workers make a few trial calls. If they succeed, the breaker is recovering. If they fail, it reopens.
-- Recovering: workers process the backlog of jobs at a limited rate. The breaker closes when the backlog is empty.
+- Closed: workers call the service normally.
+- Open: workers make no calls. The breaker becomes half-open after a timeout, which grows until a probe succeeds.
+- Half-open: workers make a few trial calls (probes) at a time. If none succeeds, the breaker reopens.
+- Recovering: workers process the backlog at a limited rate, retries last. The breaker closes when the backlog is empty.
 
 An operator can force a breaker open or closed, either for a fixed time or indefinitely.
 
@@ -14,8 +18,9 @@ Invariants:
 - A breaker is one database row, which workers cache and update with optimistic locking. A call through a closed breaker
   needs no query.
 - A job that waits for a breaker (is *parked*) uses no attempt.
-- An order that fails while others succeed does not keep the breaker open.
+- Failing orders cannot hide a good one. The newest job is the first probe. Until the breaker closes, a job that fails for
+  the first time only passes its turn to the next job. At most 100 jobs do so, which limits the cost of a real outage.
 
-Reading order: `model`, `state_machine`, `local_state` for when a breaker opens, and `shared_breakers`. Then `outliers`
-and `outage_retry_exemption` decide which failures count against a job.
+Reading order: `service_health` for the rule, `model`, `state_machine`, `local_state` for when a breaker opens, and
+`shared_breakers`.
 """

@@ -6,15 +6,9 @@ The state has three parts:
 - The results of recent calls to the external service.
 - Pending calls: the breaker has allowed these calls, but the process has not made them yet.
 
-The results decide when to open the breaker. A sliding window holds a limited number of calls and drops calls that are
-too old. The breaker opens if either rule applies:
-
-- High traffic: the window holds a minimum number of calls, and too many of those calls failed or were slow.
-- Low traffic: no call has succeeded for a set time, and the latest failures involve at least two customer orders.
-
-The low-traffic rule detects an outage even in a shop that gets only a few orders per hour. The rule requires two orders
-so that one faulty order cannot open the breaker and block all other orders. `service_health` covers an outage that
-affects only one order.
+The results decide when to open the breaker: too many of the recent calls have failed, for at least two orders. The recent
+calls are those in a sliding window. In a shop whose traffic never fills that window, a few failures in a row suffice.
+Slow calls open the breaker only if the shop has set a threshold for them.
 
 Times are seconds on a monotonic clock.
 """
@@ -28,109 +22,75 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
-from orderwright.domain.process.core.jobs import Job, JobKey
+from orderwright.domain.process.core.jobs import Job
 
-MAX_TRACKED_ORDERS = 10
 JobId = tuple[object, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TripReason:
-    """The reason to open a breaker, with the time of the first relevant failure and a sample of failing orders."""
+    """The reason to open a breaker."""
 
     reason: str
     failure_rate: float
-    failing_since: float
-    orders: tuple[str, ...]
 
 
 class _Call(NamedTuple):
     at: float
+    order_id: str
     failed: bool
     slow: bool
 
 
 class CallWindow:
-    """Sliding window of call results. Not thread-safe; recording a call takes amortized constant time."""
+    """Sliding window of call results. Not thread-safe; recording a success takes amortized constant time."""
 
     def __init__(self, limits: Limits, now: float) -> None:
         self.limits = limits
         self._calls: deque[_Call] = deque()
-        self._failed = 0
-        self._slow = 0
+        self._since_success: deque[_Call] = deque(maxlen=limits.window_calls)
         self._succeeded_at = now
-        self._first_failure_by_order: dict[str, float] = {}
-        self._consecutive_failures = 0
 
     def clear(self, now: float) -> None:
         """Discard all recorded calls."""
         self._calls.clear()
-        self._failed = self._slow = 0
-        self._record_success(now)
+        self._since_success.clear()
+        self._succeeded_at = now
 
     def add(self, now: float, *, order_id: str, failed: bool, slow: bool) -> TripReason | None:
         """Record a call that ended at `now`. Return the reason to open the breaker, or None."""
         self._evict_old_calls(now)
-        self._calls.append(_Call(now, failed, slow))
-        self._failed += failed
-        self._slow += slow
+        call = _Call(now, order_id, failed, slow)
+        self._calls.append(call)
         if not failed:
-            self._record_success(now)
+            self._since_success.clear()
+            self._succeeded_at = now
             return self._check_slow_rate() if slow else None
-        self._consecutive_failures += 1
-        if len(self._first_failure_by_order) < MAX_TRACKED_ORDERS:
-            self._first_failure_by_order.setdefault(order_id, now)
-        return self._check_failure_rate() or self._check_consecutive_failures(now)
-
-    @property
-    def failing_since(self) -> float | None:
-        """The time of the first failure since the last success, or None."""
-        return min(self._first_failure_by_order.values()) if self._first_failure_by_order else None
-
-    def _record_success(self, now: float) -> None:
-        self._succeeded_at = now
-        self._consecutive_failures = 0
-        if self._first_failure_by_order:
-            self._first_failure_by_order.clear()
+        self._since_success.append(call)
+        is_quiet = now - self._succeeded_at >= self.limits.quiet_s
+        if is_quiet and len(self._since_success) >= self.limits.few_calls:
+            return self._check_failure_rate(self._since_success)
+        return self._check_failure_rate(self._calls) if len(self._calls) >= self.limits.minimum_calls else None
 
     def _evict_old_calls(self, now: float) -> None:
         calls, limits = self._calls, self.limits
         while calls and (len(calls) >= limits.window_calls or now - calls[0].at > limits.window_s):
-            call = calls.popleft()
-            self._failed -= call.failed
-            self._slow -= call.slow
+            calls.popleft()
 
-    def _check_failure_rate(self) -> TripReason | None:
-        count, rate = len(self._calls), self._failed / len(self._calls)
-        if count < self.limits.minimum_calls or rate < self.limits.failure_rate:
+    def _check_failure_rate(self, calls: Sequence[_Call]) -> TripReason | None:
+        failed = [call.order_id for call in calls if call.failed]
+        rate = len(failed) / len(calls)
+        if rate < self.limits.failure_rate or len(set(failed)) < min(2, self.limits.minimum_calls):
             return None
-        return self._trip_reason(f"{self._failed} of the last {count} calls failed", rate)
+        return TripReason(reason=f"{len(failed)} of the last {len(calls)} calls failed", failure_rate=rate)
 
     def _check_slow_rate(self) -> TripReason | None:
         count = len(self._calls)
-        if count < self.limits.minimum_calls or self._slow / count < self.limits.slow_rate:
+        slow = sum(call.slow for call in self._calls)
+        if count < self.limits.minimum_calls or slow / count < self.limits.slow_rate:
             return None
-        why = f"{self._slow} of the last {count} calls took {self.limits.slow_s:g} s or more"
-        return self._trip_reason(why, self._failed / count)
-
-    def _check_consecutive_failures(self, now: float) -> TripReason | None:
-        limits = self.limits
-        since_success_s = now - self._succeeded_at
-        if (
-            self._consecutive_failures < limits.few_calls
-            or len(self._first_failure_by_order) < 2
-            or since_success_s < limits.quiet_s
-        ):
-            return None
-        since = min(self._first_failure_by_order.values())
-        why = f"{self._consecutive_failures} calls in a row failed"  # the last success can be long before the outage
-        return TripReason(reason=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
-
-    def _trip_reason(self, why: str, rate: float) -> TripReason:
-        first_failure_at = next((call.at for call in self._calls if call.failed), self._calls[0].at)
-        return TripReason(
-            reason=why, failure_rate=rate, failing_since=first_failure_at, orders=tuple(self._first_failure_by_order)
-        )
+        why = f"{slow} of the last {count} calls took {self.limits.slow_s:g} s or more"
+        return TripReason(reason=why, failure_rate=sum(call.failed for call in self._calls) / count)
 
 
 class LocalBreakerState:
@@ -152,10 +112,9 @@ class LocalBreakerState:
         self._permits: list[Permit] = []
         self._probing: dict[JobId, Permit] = {}
         self._tokens = 0
+        self._passed_tokens = 0
         self.debt = 0  # the number of requests made in excess of the granted tokens
         self._successes_by_slot: Counter[int] = Counter()
-        self._reported_outage_start: float | None = None
-        self._last_failed_retry: tuple[JobKey, int] | None = None
 
     @property
     def unsynced(self) -> bool:
@@ -188,7 +147,7 @@ class LocalBreakerState:
             self._window.clear(now)
             self._permits.clear()
             self._probing.clear()
-            self._tokens = self.debt = 0
+            self._tokens = self._passed_tokens = self.debt = 0
             return before
 
     def set_limits(self, limits: Limits) -> None:
@@ -206,6 +165,20 @@ class LocalBreakerState:
             self.debt -= paid
             self._tokens += count - paid
             return count - paid
+
+    def pass_token(self) -> None:
+        """Keep a failed call's token for another job, and cancel the debt of its status lookup."""
+        with self._lock:
+            self._passed_tokens += 1
+            self.debt = max(0, self.debt - 1)
+
+    def grant_passed_tokens(self, requested: int) -> int:
+        """Turn up to `requested` of those tokens into grants, and return their number."""
+        with self._lock:
+            count = min(requested, self._passed_tokens)
+            self._passed_tokens -= count
+            self._tokens += count
+            return count
 
     def take_unused_grants(self, count: int) -> tuple[frozenset[int], int]:
         """Remove up to `count` unused grants. Return their permit IDs and the number of tokens."""
@@ -242,30 +215,13 @@ class LocalBreakerState:
     def record_call(
         self, job: Job, *, failed: bool, slow: bool, began: float, now: float, slot: int
     ) -> TripReason | None:
-        """Add a call to the window, unless it began before the breaker entered its current state.
-
-        A job that keeps repeating its last attempt counts once. With a short backoff, it would otherwise open the
-        breaker alone, which suspends its retry deadline.
-        """
+        """Add a call to the window, unless it began before the breaker entered its current state."""
         with self._lock:
             if began < self._state_observed_at:
                 return None
-            failed_retry = (job.key, job.attempts) if failed and job.suspects_outage else None
-            if failed_retry and failed_retry == self._last_failed_retry:
-                return None
-            self._last_failed_retry = failed_retry
             if not failed and self.breaker.state is State.CLOSED:
                 self._successes_by_slot[slot] += 1
             return self._window.add(now, order_id=job.key.order_id, failed=failed, slow=slow)
-
-    def take_outage_start(self) -> float | None:
-        """Return when the current series of failures began, once per series. Called when the service is unreachable."""
-        with self._lock:
-            since = self._window.failing_since
-            if since is None or since == self._reported_outage_start:
-                return None
-            self._reported_outage_start = since
-            return since
 
     def take_success_counts(self, slot: int) -> dict[int, int]:
         """Remove and return the success counts of the time slots before `slot`."""

@@ -2,11 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
 
-from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 
@@ -28,7 +27,7 @@ class Limits:
     window_s: float = 30.0
     minimum_calls: int = 20
     failure_rate: float = 0.5
-    slow_s: float = 4.0
+    slow_s: float | None = None
     slow_rate: float = 0.8
     few_calls: int = 5
     quiet_s: float = 5.0
@@ -37,6 +36,7 @@ class Limits:
     open_cap_s: float = 15.0
     open_growth: float = 1.6
     permits: int = 3
+    spare_permits: int = 100
     permit_s: float = 15.0
     slow_services: Mapping[str, float] = field(default_factory=dict)
     """Timeouts of services that are slow even when healthy. They replace `slow_s` and `permit_s`."""
@@ -67,10 +67,11 @@ class Breaker:
     - `version`: the row version for compare-and-set. The state machine never changes it.
     - `since`, `why`: when and why the current state was entered.
     - `troubled_since`: when the breaker last left the closed state.
-    - `openings`: the number of consecutive times it has opened.
+    - `openings`: how often it has opened since the last successful probe.
+    - `failed`: the failed probes of this half-open phase.
+    - `spare_permits`: how many more jobs may pass on their turn in this outage.
     - `normal_rate`: calls per second while closed, or 0 if unknown.
     - `release_rate`, `tokens`: the token bucket that limits calls during recovery.
-    - `failing`: recently failed orders, for outlier detection.
     """
 
     dependency: str
@@ -87,14 +88,13 @@ class Breaker:
     hold_until: datetime = NEVER
     permits: tuple[Permit, ...] = ()
     issued: int = 0
-    succeeded: int = 0
     failed: int = 0
+    spare_permits: int = 0
     normal_rate: float = 0.0
     release_rate: float = 0.0
     steady_until: datetime = NEVER
     tokens: float = 0.0
     tokens_at: datetime = NEVER
-    failing: tuple[FailingOrder, ...] = ()
 
     def is_limited(self) -> bool:
         """Return whether a worker needs the breaker's permission (a grant) for each call."""
@@ -106,16 +106,16 @@ class Breaker:
 
     def needs_backlog_check(self, now: datetime) -> bool:
         """Return whether the current state ends once the backlog is empty, so the backlog must be polled."""
-        probes_succeeded = self.state is State.HALF_OPEN and self.succeeded > self.failed
-        return (probes_succeeded or self.state is State.RECOVERING) and not self.is_paused(now)
+        return self.state is State.RECOVERING and not self.is_paused(now)
 
     def is_override_expired(self, now: datetime) -> bool:
         """Return whether an operator's override has expired but is still stored."""
         return self.forced and self.forced_until is not None and now >= self.forced_until
 
-    def is_affected_by_success(self, order_id: str) -> bool:
-        """Return whether a successful call for this order would change `failing`."""
-        return any(order.order_id == order_id or not order.passed for order in self.failing)
+    def outage_time(self, start: datetime, now: datetime) -> timedelta:
+        """Return how much of the current or latest outage lies after `start`."""
+        end = now if self.is_limited() else self.since
+        return max(timedelta(0), end - max(start, self.troubled_since))
 
     def next_probe(self) -> datetime | None:
         """Return the earliest time of the next probe, or None if the breaker is not open or is forced indefinitely."""
@@ -135,13 +135,12 @@ class Breaker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trip:
-    """A process observed too many failures. `orders` is a sample; `jitter` in [0, 1) adds jitter to the first probe."""
+    """A process observed too many failures. `jitter` in [0, 1) adds jitter to the first probe."""
 
     why: str
     failure_rate: float
     normal_rate: float
     jitter: float
-    orders: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,14 +167,11 @@ class ProbeFinished:
     succeeded: bool
     why: str
     jitter: float
-    order_id: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CallSucceeded:
-    """A regular call succeeded while other orders are recorded as failing."""
-
-    order_id: str
+class PassTurn:
+    """A job failed for the first time, so its order may be the cause. If granted, another job takes its turn."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,7 +201,7 @@ class Force:
     normal_rate: float = 0.0
 
 
-Input = Trip | RequestGrants | ReturnGrants | ProbeFinished | CallSucceeded | Pause | BacklogMeasured | Force
+Input = Trip | RequestGrants | ReturnGrants | ProbeFinished | PassTurn | Pause | BacklogMeasured | Force
 
 # --- outputs ---
 

@@ -15,7 +15,6 @@ from orderwright.application.breakers.model import (
     State,
     Transition,
 )
-from orderwright.application.breakers.outage_retry_exemption import ExcludeOutageTime, no_outage_credit
 from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
@@ -56,7 +55,6 @@ class BreakerControl:
     limits: Limits
     _: KW_ONLY
     process: str
-    exclude_outage_time: ExcludeOutageTime = no_outage_credit
     named: Iterable[str] = ()
 
     @cached_property
@@ -83,10 +81,11 @@ class BreakerControl:
         outages = self.store.outages(now - REPORT_OUTAGE_AFTER)
         return {name: outages[name] for name in sorted(outages.keys() - reported)}
 
-    def last_failed_order(self, dependency: str) -> str | None:
-        """Return the encoded ID of the order whose trial call failed last, unless a call has succeeded since."""
-        breaker = self.store.read()[1].get(dependency, Breaker(dependency=dependency))
-        return next((order.order_id for order in reversed(breaker.failing) if not order.passed), None)
+    def failing_order(self, dependency: str) -> str | None:
+        """Return the encoded ID of an order whose call has failed, unless the latest call succeeded."""
+        now, _ = self.store.read()
+        outage = self.store.outages(now).get(dependency)
+        return outage.order_id if outage else None
 
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
         """Return the recorded state transitions, newest first."""
@@ -111,8 +110,6 @@ class BreakerControl:
             after, outputs = apply(before, event, now, self.limits)
             changes = tuple(output for output in outputs if isinstance(output, Changed))
             if after == before or self.store.compare_and_set(after, changes, process=self.process):
-                if after.state is State.CLOSED and before.state is not State.CLOSED:
-                    self.exclude_outage_time(jobs_calling(dependency), before.troubled_since, now)
                 return changes
         raise StoreUnavailable(
             f"cannot update the {dependency} circuit breaker: too many concurrent changes; try again"

@@ -1,14 +1,16 @@
-"""Track when each external service last worked, to recognize an outage that is too small for a circuit breaker.
+"""Track when each external service last worked, to decide whether a failure belongs to the service or to the job.
 
-One failing order cannot open a breaker, because the cause may be the order. Only another call can tell the two causes
-apart. The job is at fault if these three things happen one after the other, without overlap:
+Only another call can tell the two causes apart. The job is at fault if these three things happen one after the other,
+without overlap:
 
 1. The job fails.
 2. A call to the same service succeeds, on any worker.
 3. The job fails again.
 
-Until then, the worker suspects an outage. Workers share what they observe through the database, so it survives a
-restart. A record that is late or lost can only cause further retries.
+A service that fails at random produces that sequence too, but its retries succeed, unlike those of a failing order.
+After a successful retry, a service therefore counts as working only when several jobs have succeeded without one.
+
+Workers share what they observe through the database, so it survives a restart.
 """
 
 import threading
@@ -19,24 +21,36 @@ from datetime import datetime
 from orderwright.domain.errors import StoreUnavailable
 
 SYNC_INTERVAL_S = 1.0
+RELIABLE_STREAK = 8  # a service that fails two calls in three reaches this once in 6,561 jobs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceHealth:
-    """When a service's latest successful call began, and when the first call after that time failed."""
+    """When a service's latest successful call began, and when the first call after that time failed.
+
+    `needed_retry` is whether any job has succeeded after a failure. `streak` counts the successes since the last such job.
+    """
 
     succeeded_at: datetime | None = None
     failing_since: datetime | None = None
+    needed_retry: bool = False
+    streak: int = 0
 
-    def has_succeeded_since(self, moment: datetime) -> bool:
-        return self.succeeded_at is not None and self.succeeded_at > moment
+    def has_worked_since(self, moment: datetime) -> bool:
+        is_reliable = not self.needed_retry or self.streak >= RELIABLE_STREAK
+        return is_reliable and self.succeeded_at is not None and self.succeeded_at > moment
 
     def merge(self, other: "ServiceHealth") -> "ServiceHealth":
-        """Combine two observations."""
+        """Add a later observation."""
         succeeded_at = max(filter(None, (self.succeeded_at, other.succeeded_at)), default=None)
         failures = filter(None, (self.failing_since, other.failing_since))
         failing_since = min((at for at in failures if succeeded_at is None or at > succeeded_at), default=None)
-        return ServiceHealth(succeeded_at=succeeded_at, failing_since=failing_since)
+        return ServiceHealth(
+            succeeded_at=succeeded_at,
+            failing_since=failing_since,
+            needed_retry=self.needed_retry or other.needed_retry,
+            streak=other.streak if other.needed_retry else self.streak + other.streak,
+        )
 
 
 UNOBSERVED = ServiceHealth()

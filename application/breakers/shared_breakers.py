@@ -12,16 +12,14 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from orderwright.application.breakers import model
-from orderwright.application.breakers import outage_retry_exemption as exemption
 from orderwright.application.breakers.local_state import LocalBreakerState, TripReason
-from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.service_health import ServiceHealth, ServiceHealthCache
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.domain import errors
-from orderwright.domain.process.core.jobs import Job
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
 log = get_logger()
@@ -29,28 +27,23 @@ log = get_logger()
 SLOT_S = 2.0
 MAX_CAS_ATTEMPTS = 50
 URGENT_REFRESH_S = 0.05
-OUTAGE_START_MARGIN = timedelta(seconds=5)
+UNTIMED_STEPS = frozenset({Step.RECOVER, Step.CUSTOM, Step.UNDO})
+"""These steps may make many requests in one call, so a long call does not show that the service is slow."""
 
 
 class SharedBreakers:
     """Database-backed implementation of `Breakers`. Thread-safe; blocks only on the store.
 
-    The process that opens a breaker restores the retry attempts that jobs spent on the preceding failures. So does a
-    process that finds a service unreachable after some of its calls were interrupted. When a breaker closes, the
-    duration of the outage is excluded from the retry deadlines of jobs that failed earlier.
-
     Shared timestamps use the database clock, advanced by the monotonic clock. Call windows use only the monotonic
     clock.
     """
 
-    def __init__(  # noqa: PLR0913 - the simulation injects the clock and the random source
+    def __init__(
         self,
         store: model.BreakerStore,
         *,
         process: str,
         limits: model.Limits | None = None,
-        restore_attempts: exemption.RestoreAttempts = exemption.no_outage_credit,
-        exclude_outage_time: exemption.ExcludeOutageTime = exemption.no_outage_credit,
         refresh_interval_s: float = 0.5,
         clock: Callable[[], float] = time.monotonic,
         random: Callable[[], float] = default_rng.random,
@@ -58,7 +51,6 @@ class SharedBreakers:
         self._store = store
         self._process = process
         self._limits = limits or model.Limits()
-        self._outage_credits = exemption.OutageCredits(restore_attempts, exclude_outage_time, clock)
         self._refresh_interval_s = refresh_interval_s
         self._clock = clock
         self._random = random
@@ -66,7 +58,6 @@ class SharedBreakers:
         self._adding = threading.Lock()
         self._created_at = clock()
         self._limited: frozenset[str] = frozenset()
-        self._outliers: frozenset[tuple[str, str]] = frozenset()
         self._refreshing = threading.Lock()
         self._refreshed_at = float("-inf")
         self._urgent = False
@@ -85,13 +76,16 @@ class SharedBreakers:
         """Return the services whose breaker is not closed. Their jobs can only be claimed with a grant."""
         return self._limited
 
-    def outliers(self) -> frozenset[tuple[str, str]]:
-        """Return the (service, order ID) pairs whose calls fail while other orders succeed."""
-        return self._outliers
+    def cached(self, dependency: str, /) -> model.Breaker:
+        """Return the service's breaker as of the last refresh."""
+        local = self._local_states.get(dependency)
+        return local.breaker if local else model.Breaker(dependency=dependency)
 
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
-        """Return whether the job has failed before, and no call to the service is known to have succeeded since."""
-        return job.failing_since is not None and not self._health.get(dependency).has_succeeded_since(job.failing_since)
+        """Return whether a failure of the job's next call would count against the service instead of the job."""
+        if job.failing_since is None or self.cached(dependency).state is model.State.HALF_OPEN:
+            return True
+        return not self._health.get(dependency).has_worked_since(job.failing_since)
 
     def refresh(self) -> None:
         """Reload the shared state if due. Reload sooner after a failed call, since the breaker may already be open."""
@@ -119,9 +113,11 @@ class SharedBreakers:
         if local is None:
             return requested
         with local.update_lock:
-            outputs = self._apply_shared(local, model.RequestGrants(count=requested + local.debt, holder=self._process))
+            passed = local.grant_passed_tokens(requested)
+            request = model.RequestGrants(count=requested - passed + local.debt, holder=self._process)
+            outputs = self._apply_shared(local, request)
             granted = [output for output in outputs if isinstance(output, model.Granted)]
-            return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
+            return passed + sum(local.add_grants(grant.count, grant.permits) for grant in granted)
 
     def return_unused(self, dependency: str, count: int, /) -> None:
         """Return unused permits or tokens to the shared breaker."""
@@ -162,36 +158,58 @@ class SharedBreakers:
             run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
             return
         failed = _is_failure(error)
-        slow = elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s)
+        slow = self._is_slow(local.breaker.dependency, job, elapsed_s)
         self._urgent = self._urgent or failed
-        self._record_health(local.breaker.dependency, elapsed_s, failed=failed)
+        self._record_health(local.breaker.dependency, job, elapsed_s, failed=failed)
+        # An order cannot cause the failure of a request that the service never received.
+        is_first_failure = failed and job.failing_since is None and not isinstance(error, errors.Unavailable)
+        if is_first_failure and local.breaker.spare_permits:
+            has_passed = run_blocking(lambda: self._pass_turn(local, probe))
+            if has_passed:
+                return
         if probe is not None:
-            why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
-            succeeded, order_id = not (failed or slow), job.key.order_id
             probed = model.ProbeFinished(
-                permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
+                permit=probe.id,
+                succeeded=not (failed or slow),
+                why=_describe_error(error) if failed else f"the call took {elapsed_s:.1f} s",
+                jitter=self._random(),
             )
             run_blocking(lambda: self._apply_locked(local, probed))
             return
-        if failed and (local.breaker.dependency, job.key.order_id) in self._outliers:
+        if failed and job.failing_since and not job.suspects_outage:
             return
-        if not failed and local.breaker.is_affected_by_success(job.key.order_id):
-            run_blocking(lambda: self._apply_locked(local, model.CallSucceeded(order_id=job.key.order_id)))
         now = self._clock()
         tripped = local.record_call(job, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
             run_blocking(lambda: self._trip(local, tripped))
-        elif isinstance(error, errors.Unavailable) and (since := local.take_outage_start()) is not None:
-            run_blocking(lambda: self._restore_attempts(local, since))
 
-    def _record_health(self, dependency: str, elapsed_s: float, *, failed: bool) -> None:
+    def _pass_turn(self, local: LocalBreakerState, probe: model.Permit | None) -> bool:
+        """Give a failed call's permit or token to another job. Return False if the breaker does not allow that."""
+        with local.update_lock:
+            if model.Granted(count=1) not in self._apply_shared(local, model.PassTurn()):
+                return False
+            if probe is not None:
+                self._apply_shared(local, model.ReturnGrants(permits=frozenset({probe.id})))
+            elif local.breaker.state is model.State.RECOVERING:
+                local.pass_token()
+            return True
+
+    def _is_slow(self, dependency: str, job: Job, elapsed_s: float) -> bool:
+        if self._limits.slow_s is None or job.key.step in UNTIMED_STEPS:
+            return False
+        return elapsed_s >= self._limits.slow_services.get(dependency, self._limits.slow_s)
+
+    def _record_health(self, dependency: str, job: Job, elapsed_s: float, *, failed: bool) -> None:
         if self._time[0] == model.NEVER:
             return
+        earliest_start = self._now() - timedelta(seconds=elapsed_s + self._time_error_s)
         if failed:
-            self._health.record(dependency, ServiceHealth(failing_since=self._now()))
+            observed = ServiceHealth(failing_since=self._now())
+        elif job.failing_since:
+            observed = ServiceHealth(succeeded_at=earliest_start, needed_retry=True)
         else:
-            earliest_start = self._now() - timedelta(seconds=elapsed_s + self._time_error_s)
-            self._health.record(dependency, ServiceHealth(succeeded_at=earliest_start))
+            observed = ServiceHealth(succeeded_at=earliest_start, streak=1)
+        self._health.record(dependency, observed)
 
     # --- Writing shared state ---
 
@@ -206,15 +224,8 @@ class SharedBreakers:
                 failure_rate=tripped.failure_rate,
                 normal_rate=self._normal_rate(local),
                 jitter=self._random(),
-                orders=tripped.orders,
             )
-            outputs = self._apply_shared(local, event)
-        if any(isinstance(output, model.Changed) for output in outputs):
-            self._restore_attempts(local, tripped.failing_since)
-
-    def _restore_attempts(self, local: LocalBreakerState, failing_since: float) -> None:
-        ago = timedelta(seconds=self._clock() - failing_since)
-        self._outage_credits.restore_attempts(local.breaker.dependency, self._now() - ago - OUTAGE_START_MARGIN)
+            self._apply_shared(local, event)
 
     def _apply_locked(self, local: LocalBreakerState, event: model.Input) -> None:
         with local.update_lock:
@@ -262,8 +273,6 @@ class SharedBreakers:
         self._update_local(local, after, self._clock(), unsaved=unsaved)
         for change in changes:
             _log_transition(after.dependency, change.before, change.after, change.why, change.who)
-            if change.after is model.State.CLOSED and change.before is not model.State.CLOSED:
-                self._outage_credits.exclude_outage_time(after.dependency, after.troubled_since, self._now())
         return True
 
     def _normal_rate(self, local: LocalBreakerState) -> float:
@@ -287,7 +296,6 @@ class SharedBreakers:
         for local, trip in unsynced_trips:
             self._apply_locked(local, trip)
         self._flush_call_counts()
-        self._outage_credits.apply_due()
         for local in self._local_states.values():
             if local.breaker.needs_backlog_check(self._now()):
                 self._check_backlog(local)
@@ -317,11 +325,6 @@ class SharedBreakers:
     ) -> model.Breaker | None:
         previous = local.update(breaker, self._clock(), requested_at=requested_at, unsaved=unsaved)
         self._limited = frozenset(name for name, local in self._local_states.items() if local.breaker.is_limited())
-        self._outliers = frozenset(
-            (name, order_id)
-            for name, local in self._local_states.items()
-            for order_id in outliers(local.breaker.failing)
-        )
         return previous
 
     def _unsynced_trips(self) -> list[tuple[LocalBreakerState, model.Trip]]:
@@ -367,10 +370,7 @@ def _is_failure(error: Exception | None) -> bool:
 
 
 def _is_inconclusive(error: Exception | None) -> bool:
-    """Return whether the error is no sign of an outage, such as a rate limit, an empty wallet or a replayed response.
-
-    Treating an unconfirmed email as an outage would reset the job's attempt count and send more copies of the email.
-    """
+    """Return whether the error is no sign of an outage, such as a rate limit, an empty wallet or a replayed response."""
     return isinstance(error, (errors.RateLimited, errors.InsufficientFunds, errors.ConditionFailed)) or (
         isinstance(error, errors.OutcomeUnknown) and (error.remembered or error.may_duplicate)
     )

@@ -14,7 +14,6 @@ from typing import assert_never
 
 from orderwright.application.breakers import model
 from orderwright.application.breakers.model import NEVER, Breaker, Limits, State
-from orderwright.application.breakers.outliers import after_failures, after_success
 
 CLOCK_MARGIN = 2.0  # a deadline beyond this multiple of its maximum means that the database clock was set back
 CLOCK_LAG_S = 10.0  # upper bound on how far a process's estimate of the database time lags
@@ -28,8 +27,8 @@ def apply(breaker: Breaker, event: model.Input, now: datetime, limits: Limits) -
     `now` is the database time, and `event` supplies any random values. The transitions follow these rules:
 
     - Every call needs permission unless the breaker is closed. Time and successful calls are enough to close it.
-    - A half-open phase allows at most `limits.permits` trial calls. The permit of a crashed process expires and is not
-      counted.
+    - A half-open breaker allows `limits.permits` probes at a time. The first success starts the recovery. After a failure,
+      it issues no more permits, and reopens when the other probes have ended. The permit of a crashed process expires.
     - Recovery runs slightly above the normal call rate. If it takes much longer than the outage explains, that rate was
       measured during low traffic, so it doubles periodically. Too many failures reopen the breaker.
     - Rate limiting by the service moves a closed breaker to recovering.
@@ -50,9 +49,9 @@ def _dispatch(breaker: Breaker, event: model.Input, now: datetime, limits: Limit
         case model.ReturnGrants():
             return _return_grants(breaker, event), ()
         case model.ProbeFinished():
-            return _record_probe(_track_outliers(breaker, event), event, now, limits)
-        case model.CallSucceeded(order_id=order_id):
-            return replace(breaker, failing=after_success(breaker.failing, order_id)), ()
+            return _record_probe(breaker, event, now, limits)
+        case model.PassTurn():
+            return _pass_turn(breaker)
         case model.Pause():
             return _pause(breaker, event, now, limits)
         case model.BacklogMeasured():
@@ -73,9 +72,11 @@ def expire_override(breaker: Breaker, now: datetime) -> StateAndOutputs:
 def _trip(breaker: Breaker, event: model.Trip, now: datetime, limits: Limits) -> StateAndOutputs:
     if breaker.forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
         return breaker, ()
-    updated = replace(breaker, failure_rate=event.failure_rate, failing=after_failures(breaker.failing, event.orders))
+    updated = replace(breaker, failure_rate=event.failure_rate)
     if breaker.state is State.CLOSED:
-        updated = replace(updated, troubled_since=now, normal_rate=event.normal_rate)
+        updated = replace(
+            updated, troubled_since=now, normal_rate=event.normal_rate, spare_permits=limits.spare_permits
+        )
     return _open(updated, event.why, event.jitter, now, limits)
 
 
@@ -93,6 +94,8 @@ def _request_grants(breaker: Breaker, event: model.RequestGrants, now: datetime,
             return breaker, (model.Granted(count=event.count),)
         case State.RECOVERING:
             return _issue_tokens(breaker, event.count, now, limits)
+        case State.HALF_OPEN if breaker.failed:
+            return _reopen_after_probes(breaker, 0.5, now, limits)
         case State.HALF_OPEN:
             return _issue_permits(breaker, event, now, limits)
         case State.OPEN:
@@ -112,7 +115,7 @@ def _half_open_if_due(breaker: Breaker, event: model.RequestGrants, now: datetim
 
 def _issue_permits(breaker: Breaker, event: model.RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     active = _active_permits(breaker, now, limits)
-    free = limits.permits - breaker.succeeded - breaker.failed - len(active)
+    free = limits.permits - len(active)
     count = min(event.count, free)
     if count <= 0:
         return breaker, ()
@@ -151,30 +154,28 @@ def _return_grants(breaker: Breaker, event: model.ReturnGrants) -> Breaker:
     return breaker
 
 
-def _track_outliers(breaker: Breaker, event: model.ProbeFinished) -> Breaker:
-    """Update outlier tracking with a probe result, even one that arrives too late to affect the state."""
-    if not event.order_id:
-        return breaker
-    if event.succeeded:
-        return replace(breaker, failing=after_success(breaker.failing, event.order_id))
-    return replace(breaker, failing=after_failures(breaker.failing, [event.order_id]))
+def _pass_turn(breaker: Breaker) -> StateAndOutputs:
+    if not breaker.spare_permits or breaker.state not in {State.HALF_OPEN, State.RECOVERING}:
+        return breaker, ()
+    return replace(breaker, spare_permits=breaker.spare_permits - 1), (model.Granted(count=1),)
 
 
 def _record_probe(breaker: Breaker, event: model.ProbeFinished, now: datetime, limits: Limits) -> StateAndOutputs:
     remaining = tuple(permit for permit in breaker.permits if permit.id != event.permit)
     if breaker.state is not State.HALF_OPEN or len(remaining) == len(breaker.permits):
         return breaker, ()
-    updated = replace(
-        breaker,
-        permits=remaining,
-        succeeded=breaker.succeeded + event.succeeded,
-        failed=breaker.failed + (not event.succeeded),
-    )
-    if updated.failed >= limits.failure_rate * limits.permits:
-        return _open(updated, f"{updated.failed} of its probes failed: {event.why}", event.jitter, now, limits)
-    if limits.permits - updated.succeeded < limits.failure_rate * limits.permits:
-        return _recover(updated, f"{updated.succeeded} of its probes succeeded", now, limits)
-    return updated, ()
+    updated = replace(breaker, permits=remaining)
+    if event.succeeded:
+        return _recover(replace(updated, openings=0), "one of its probes succeeded", now, limits)
+    updated = replace(updated, failed=breaker.failed + 1, why=f"a probe failed: {event.why}")
+    return _reopen_after_probes(updated, event.jitter, now, limits)
+
+
+def _reopen_after_probes(breaker: Breaker, jitter: float, now: datetime, limits: Limits) -> StateAndOutputs:
+    """Reopen if a probe has failed and no other is running. A success can take longer than a failure."""
+    if not breaker.failed or _active_permits(breaker, now, limits):
+        return breaker, ()
+    return _open(breaker, breaker.why, jitter, now, limits)
 
 
 def _recover(breaker: Breaker, why: str, now: datetime, limits: Limits) -> StateAndOutputs:
@@ -228,18 +229,9 @@ def _is_service_wide_pause(breaker: Breaker, now: datetime, limits: Limits) -> b
 def _check_backlog(breaker: Breaker, event: model.BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
     if not breaker.needs_backlog_check(now):
         return breaker, ()
-    if breaker.state is State.HALF_OPEN:
-        return _recover_if_idle(breaker, event, now, limits)
     if event.backlog > breaker.rate(now, limits) * limits.idle_s:
         return breaker, ()
-    return _transition(State.CLOSED, replace(breaker, openings=0), now, "the backlog is empty")
-
-
-def _recover_if_idle(breaker: Breaker, event: model.BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
-    """Start recovery if no job is left to probe with, because the next order may not arrive for a day."""
-    if event.backlog or _active_permits(breaker, now, limits):
-        return breaker, ()
-    return _recover(breaker, f"{breaker.succeeded} of its probes succeeded and the backlog is empty", now, limits)
+    return _transition(State.CLOSED, replace(breaker, spare_permits=0), now, "the backlog is empty")
 
 
 def _force(breaker: Breaker, event: model.Force, now: datetime) -> StateAndOutputs:
@@ -247,7 +239,7 @@ def _force(breaker: Breaker, event: model.Force, now: datetime) -> StateAndOutpu
         return _resume_automatic(breaker, now, who=event.who, why=event.why)
     if breaker.state is State.CLOSED:
         breaker = replace(breaker, troubled_since=now, normal_rate=event.normal_rate)
-    forced = replace(breaker, forced=True, forced_until=event.until, hold_until=NEVER, openings=0)
+    forced = replace(breaker, forced=True, forced_until=event.until, hold_until=NEVER, openings=0, spare_permits=0)
     return _transition(event.to, forced, now, event.why, event.who)
 
 
@@ -262,5 +254,5 @@ def _resume_automatic(breaker: Breaker, now: datetime, *, who: str, why: str) ->
 
 def _transition(state: State, breaker: Breaker, now: datetime, why: str, who: str = "") -> StateAndOutputs:
     changed = model.Changed(before=breaker.state, after=state, why=why, who=who)
-    after = replace(breaker, state=state, since=now, why=why, permits=(), succeeded=0, failed=0)
+    after = replace(breaker, state=state, since=now, why=why, permits=(), failed=0)
     return after, (changed,)

@@ -7,6 +7,7 @@ Implementations must be thread-safe. A `dependency` argument is the name of an e
 
 from typing import Protocol
 
+from orderwright.application.breakers.model import Breaker
 from orderwright.domain.process.core.jobs import Job
 
 
@@ -29,7 +30,7 @@ class Grants(Protocol):
 class Breakers(Grants, Protocol):
     """One process's view of the circuit breakers of all external services.
 
-    `limited` returns only the services whose breaker is not closed. Their failures do not use up a job's attempts.
+    `limited` returns only the services whose breaker is not closed.
     """
 
     def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
@@ -41,11 +42,11 @@ class Breakers(Grants, Protocol):
     def refresh(self) -> None:
         """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""
 
-    def outliers(self) -> frozenset[tuple[str, str]]:
-        """Return the (service, order ID) pairs that fail while other orders succeed. These do use up attempts."""
+    def cached(self, dependency: str, /) -> Breaker:
+        """Return the service's breaker as of the last refresh."""
 
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
-        """Return whether the job has failed before, and no call to the service is known to have succeeded since."""
+        """Return whether a failure of the job's next call would count against the service instead of the job."""
 
 
 class AllClosed:
@@ -71,8 +72,8 @@ class AllClosed:
     def refresh(self) -> None:
         """Do nothing; there is no shared state."""
 
-    def outliers(self) -> frozenset[tuple[str, str]]:
-        return frozenset()
+    def cached(self, dependency: str, /) -> Breaker:
+        return Breaker(dependency=dependency)
 
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
         del dependency, job

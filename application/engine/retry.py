@@ -9,10 +9,10 @@ A failure does not count toward the job's retry limit in these cases:
 - The service was unreachable.
 - The service rejected the call because of a rate limit or insufficient funds.
 - The worker is already retrying too many calls to the service, and therefore postpones this retry.
-- The service's circuit breaker has tripped, and calls for other orders are failing too.
-- It is the job's last attempt, and no call to the service has succeeded since the job first failed. This covers an
-  outage with too few orders to trip the breaker. It ends at the retry deadline, and does not apply to an attempt limit
-  that the operator has set.
+- The failure counts against the service (see `application/breakers`), and the breaker is not closed or the job has no
+  attempt left. With a closed breaker, this ends at the retry deadline or at an attempt limit that the operator has set.
+
+In the last two cases, a job's first failure still counts, because it records since when the job has been failing.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,6 +21,7 @@ from datetime import datetime, timedelta
 from pathlib import PurePath
 from traceback import walk_tb
 
+from orderwright.application.breakers.model import Breaker
 from orderwright.domain import errors
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Job, Step
@@ -109,14 +110,12 @@ class RetryTable:
 class RetryDecider:
     """Decide whether to retry or dead-letter a failed job.
 
-    `unhealthy` lists services whose circuit breakers are not closed. `outliers` lists (service, order ID) pairs for
-    orders that fail while others succeed. `may_retry` checks the retry budget.
+    `breaker` returns a service's circuit breaker. `may_retry` checks the retry budget.
     """
 
     retries: RetryTable
     random: Callable[[], float]
-    unhealthy: frozenset[str] = frozenset()
-    outliers: frozenset[tuple[str, str]] = frozenset()
+    breaker: Callable[[str], Breaker] = lambda dependency: Breaker(dependency=dependency)
     may_retry: Callable[[str], bool] = lambda _dependency: True
 
     def decide(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
@@ -125,6 +124,8 @@ class RetryDecider:
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (errors.KeyExpired, errors.Incident)))
         if isinstance(error, (errors.BreakerOpen, errors.InsufficientFunds, errors.RateLimited, errors.StepPaused)):
             return self._postpone(error, job)
+        if job.failing_since:  # the retry deadline excludes the wait for the breaker
+            now -= self.breaker(dependency_of(job)).outage_time(job.failing_since, now)
         if isinstance(error, errors.OutcomeUnknown) and error.may_duplicate:
             return self._repeat_once(error, job, now)
         return self._decide_on_failure(error, job, now)
@@ -139,16 +140,15 @@ class RetryDecider:
     def _decide_on_failure(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
         """Count the attempt, unless an outage explains the failure."""
         dependency = dependency_of(job)
-        is_outlier = (dependency, job.key.order_id) in self.outliers
         remembered = isinstance(error, errors.OutcomeUnknown) and error.remembered
-        may_be_outage = not is_outlier and not remembered
-        if isinstance(error, errors.Unavailable) or (may_be_outage and dependency in self.unhealthy):
+        may_be_outage = job.suspects_outage and not remembered
+        if isinstance(error, errors.Unavailable) or (may_be_outage and self.breaker(dependency).is_limited()):
             return self._retry(error, job, counts=False)
         policy = self.retries.of(job.key.step)
         if not policy.is_exhausted(job, now):
             return self._retry(error, job, counts=True)
         may_wait = policy.waits_for_recovery and not policy.is_past_deadline(job, now)
-        if may_wait and may_be_outage and job.suspects_outage:
+        if may_wait and may_be_outage:
             return self._retry(error, job, counts=False)
         return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
 
@@ -173,9 +173,11 @@ class RetryDecider:
         policy, dependency = self.retries.of(job.key.step), dependency_of(job)
         attempts = min(job.attempts, 4) if isinstance(error, errors.Unavailable) else job.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
-        if dependency and dependency not in self.unhealthy and not self.may_retry(dependency):
+        if dependency and not self.breaker(dependency).is_limited() and not self.may_retry(dependency):
             counts = False
             wait = max(wait, timedelta(seconds=min(policy.cap_s, OVER_BUDGET_DELAY_S) * (0.5 + self.random() / 2)))
+        if job.failing_since is None and not isinstance(error, errors.Unavailable):
+            counts = True
         return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_describe(error))
 
 

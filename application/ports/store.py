@@ -290,20 +290,19 @@ class JobQueue(LeaseOwnerRegistry, Protocol):
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim overdue jobs of any order that no worker has picked up."""
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
-        """Claim due jobs, oldest first, even if a wake-up was recently sent for them."""
+    def claim_oldest(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
+    ) -> Sequence[Job]:
+        """Claim due jobs, oldest first, even after a recent wake-up. With `untried`, skip jobs that have failed."""
+
+    def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        """Claim due jobs that have not failed, newest first."""
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         """Claim one suspected poison job, whose last two owners both crashed. Other claim methods skip such jobs."""
 
     def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         """Return whether a suspected poison job of these steps has been due for the given time."""
-
-    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
-        """Restore the attempts that these steps lost to an outage since `since`. Return the number of jobs."""
-
-    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        """Exclude an outage's duration from the age of failures that preceded it. Return the number of jobs."""
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None

@@ -559,7 +559,9 @@ class Settings(BaseModel):
     breaker_window_s: Seconds = Field(
         30.0, description="length of the circuit breaker's sliding window (at most the last 100 calls)"
     )
-    breaker_slow_call_s: Seconds = Field(4.0, description="duration at which a call counts as slow")
+    breaker_slow_call_s: Seconds = Field(
+        4.0, description="duration at which a call counts as slow, if this or breaker_slow_rate is set"
+    )
     breaker_slow_rate: Fraction = Field(0.8, description="fraction of slow calls that opens the circuit breaker")
     breaker_open_s: Seconds = Field(
         2.0, description="initial delay before an open circuit breaker allows trial calls; grows with each failure"

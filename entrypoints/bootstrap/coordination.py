@@ -229,8 +229,6 @@ class BreakerFactory:
             PostgresBreakers(self._database()),
             process=default_name(process_type),
             limits=breaker_limits(self._settings),
-            restore_attempts=self._storage.store().restore_attempts,
-            exclude_outage_time=self._storage.store().exclude_outage_time,
         )
 
     def control(self) -> BreakerControl:
@@ -240,8 +238,6 @@ class BreakerFactory:
             PostgresBreakers(self._database()),
             limits,
             process=default_name("cli"),
-            # The event store is opened lazily, because this is rarely needed.
-            exclude_outage_time=lambda steps, start, end: self._storage.store().exclude_outage_time(steps, start, end),
             named=chain(self._named_dependencies(), self._custom_step_dependencies()),
         )
 

@@ -85,12 +85,13 @@ def worker_breaker_limits(settings: Settings) -> Limits:
 
 def breaker_limits(settings: Settings) -> Limits:
     """Build the circuit breaker thresholds. A probe permit outlasts a status lookup plus the request."""
+    judges_latency = {"breaker_slow_call_s", "breaker_slow_rate"} & settings.model_fields_set
     return Limits(
         failure_rate=settings.breaker_failure_rate,
         minimum_calls=settings.breaker_minimum_calls,
         window_calls=max(100, settings.breaker_minimum_calls),
         window_s=settings.breaker_window_s,
-        slow_s=settings.breaker_slow_call_s,
+        slow_s=settings.breaker_slow_call_s if judges_latency else None,
         slow_rate=settings.breaker_slow_rate,
         open_s=settings.breaker_open_s,
         open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),

@@ -45,7 +45,9 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
     shop, store, api = _settings(runtime, name), runtime.storage.store(), _api(runtime, name, sleep)
     breakers, limits = runtime.breakers.breakers("shop-sync"), breaker_limits(runtime.settings)
     # A connector makes few calls, one at a time, so its breaker needs a longer window than a worker's.
-    breakers.set_limits(replace(limits, window_s=20 * limits.window_s, open_cap_s=4 * limits.open_cap_s, permits=1))
+    breakers.set_limits(
+        replace(limits, window_s=20 * limits.window_s, open_cap_s=4 * limits.open_cap_s, permits=1, spare_permits=0)
+    )
     calls = ShopCalls(name, api, breakers)
     handler = runtime.handler(dry_run=dry_run)
     orders = ShopOrders(

@@ -13,7 +13,6 @@ from typing import Any
 from psycopg.rows import dict_row
 
 from orderwright.application.breakers.model import Breaker, Changed, Outage, Permit, State, Transition
-from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import jobs_calling
@@ -22,8 +21,8 @@ from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("breakers")
-# `permits` and `failing` are each stored in three array columns.
-_COLUMNS = [field.name for field in fields(Breaker) if field.name not in {"permits", "failing"}]
+# `permits` is stored in three array columns.
+_COLUMNS = [field.name for field in fields(Breaker) if field.name != "permits"]
 _CALL_COUNT_RETENTION_S = 7200
 _TEXT_LIMIT = 1000
 
@@ -62,13 +61,19 @@ class PostgresBreakers:
         return float(rows[0][0]) / slot_s if rows else 0.0
 
     def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
-        rows = [(name, health.succeeded_at, health.failing_since) for name, health in observations.items()]
+        rows = [
+            (name, health.succeeded_at, health.failing_since, health.needed_retry, health.streak)
+            for name, health in observations.items()
+        ]
         with self._database.connection() as connection:
             merged = connection.execute(
-                _SQL["merge_health"], column_arrays(rows, "dependencies", "successes", "failures")
+                _SQL["merge_health"], column_arrays(rows, "dependencies", "successes", "failures", "retries", "streaks")
             )
             return {
-                name: ServiceHealth(succeeded_at=success, failing_since=failure) for name, success, failure in merged
+                name: ServiceHealth(
+                    succeeded_at=success, failing_since=failure, needed_retry=needed_retry, streak=streak
+                )
+                for name, success, failure, needed_retry, streak in merged
             }
 
     def outages(self, began_before: datetime) -> Mapping[str, Outage]:
@@ -95,13 +100,9 @@ class PostgresBreakers:
 def _breaker_from_row(row: Mapping[str, Any]) -> Breaker:
     values = {name: row[name] for name in _COLUMNS}
     permits = zip(row["permit_ids"], row["permit_holders"], row["permit_expiries"], strict=True)
-    failing = zip(row["failing_orders"], row["failing_passed"], row["failing_times"], strict=True)
     return Breaker(
         **{**values, "state": State(values["state"])},
         permits=tuple(Permit(id=number, holder=holder, expires_at=until) for number, holder, until in permits),
-        failing=tuple(
-            FailingOrder(order_id=order_id, passed=passed, times=times) for order_id, passed, times in failing
-        ),
     )
 
 
@@ -112,9 +113,6 @@ def _arguments(breaker: Breaker) -> dict[str, Any]:
         "permit_ids": [permit.id for permit in breaker.permits],
         "permit_holders": [_sanitize(permit.holder) for permit in breaker.permits],
         "permit_expiries": [permit.expires_at for permit in breaker.permits],
-        "failing_orders": [order.order_id for order in breaker.failing],
-        "failing_passed": [order.passed for order in breaker.failing],
-        "failing_times": [order.times for order in breaker.failing],
     }
 
 

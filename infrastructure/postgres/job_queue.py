@@ -46,8 +46,14 @@ class PostgresJobQueue:
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim_due(limit, steps, holder, timedelta(0))
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
-        return self._claim_due(limit, steps, holder, WAKEUP_INTERVAL)
+    def claim_oldest(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
+    ) -> Sequence[Job]:
+        return self._claim_due(limit, steps, holder, WAKEUP_INTERVAL, untried=untried)
+
+    def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
+        return self._claim("claim_probes", arguments)
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         return next(iter(self._claim("claim_suspect", {**filter_arguments(steps), "holder": holder.id})), None)
@@ -55,14 +61,6 @@ class PostgresJobQueue:
     def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         [(waiting,)] = self._rows("has_overdue_suspects", {**filter_arguments(steps), "min_wait": min_wait})
         return bool(waiting)
-
-    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
-        return self._database.execute(_SQL["restore_attempts"], {**filter_arguments(steps), "since": since})
-
-    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        return self._database.execute(
-            _SQL["exclude_outage_time"], {**filter_arguments(steps), "began": began, "ended": ended}
-        )
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
@@ -174,8 +172,10 @@ class PostgresJobQueue:
             return 0
         return self._database.execute(_SQL["requeue_orphans"], {"holders": dead_owners})
 
-    def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Job]:
-        arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": ahead}
+    def _claim_due(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta, *, untried: bool = False
+    ) -> list[Job]:
+        arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": ahead, "untried": untried}
         return self._claim("claim_due", arguments)
 
     def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:

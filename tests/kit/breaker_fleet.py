@@ -24,8 +24,6 @@ class Fleet:
         self.backlog = 0
         self.store_down = False
         self.round_trips = 0
-        self.restored: list[tuple[Sequence[Step], datetime]] = []
-        self.excluded_periods: list[tuple[datetime, datetime]] = []
         self.store = FaultyBreakerStore(self)
 
     def process(self, name: str = "w", limits: Limits = LIMITS) -> SharedBreakers:
@@ -33,8 +31,6 @@ class Fleet:
             self.store,
             process=name,
             limits=limits,
-            restore_attempts=self.restore_attempts,
-            exclude_outage_time=self.exclude_outage_time,
             clock=lambda: self.seconds,
             random=lambda: 0.5,
         )
@@ -43,15 +39,6 @@ class Fleet:
 
     def now(self) -> datetime:
         return START + timedelta(seconds=self.seconds)
-
-    def restore_attempts(self, steps: Sequence[Step], since: datetime, /) -> int:
-        self.restored.append((steps, since))
-        return 1
-
-    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
-        assert Step.CAPTURE in steps
-        self.excluded_periods.append((began, ended))
-        return 1
 
     def state(self) -> State:
         return self.store.read()[1].get("payment", Breaker(dependency="payment")).state

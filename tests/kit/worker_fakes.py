@@ -4,6 +4,7 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from orderwright.application.breakers.model import Breaker, State
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.engine.order_runner import Call
@@ -78,6 +79,14 @@ class FakeBreakers(AllClosed):
 
     def limited(self) -> frozenset[str]:
         return frozenset(self.now_limited)
+
+    def cached(self, dependency: str, /) -> Breaker:
+        return Breaker(
+            dependency=dependency, state=State.RECOVERING if dependency in self.now_limited else State.CLOSED
+        )
+
+    def suspects_outage(self, dependency: str, job: Job, /) -> bool:
+        return dependency in self.now_limited
 
     def grant(self, dependency: str, wanted: int, /) -> int:
         granted, self.grants = min(self.grants, wanted), 0

@@ -9,6 +9,7 @@ jobs stay in the database, and workers get a new notification later.
 
 When the worker has too many jobs in progress for one external service, it claims no more jobs for that service. If a
 rate limit or circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
+Until a breaker has closed, jobs that have not failed go before retries, and the newest of them are its probes.
 
 The worker runs each job that is suspected of having crashed a worker alone. If the job crashes the worker again, no
 other job is interrupted.
@@ -18,6 +19,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 
+from orderwright.application.breakers.model import State
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import StoreUnavailable
@@ -242,21 +244,32 @@ class Claims:
             if self._poison_jobs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
-            claimed = self._claim_round_robin(dependency, granted, steps)
+            claimed = self._claim_untried(dependency, granted, steps)
+            claimed += self._claim_round_robin(dependency, granted - claimed, steps)
             if granted and not claimed:
                 claimed = self._poison_jobs.probe(steps)
             grants.return_unused(dependency, granted - claimed)
             interval_s = IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
             self._next_grant_at[dependency] = now + interval_s
 
-    def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+    def _claim_untried(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+        """Give a breaker's grants to jobs that have not failed, so that they do not wait behind failing orders."""
+        state = self._deps.breakers.cached(dependency).state
+        if not granted or state is State.CLOSED:
+            return 0
+        if state is State.RECOVERING:
+            return self._claim_round_robin(dependency, granted, steps, untried=True)
+        return self._claim_and_track(lambda: self._deps.store.claim_probes(granted, steps, self._deps.lease.current))
+
+    def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step], *, untried: bool = False) -> int:
         """Distribute grants round-robin over the steps that have due jobs.
 
         Keeping the normal mix of steps prevents the backlog from overloading downstream services.
         """
         claimed, first = 0, self._next_step_index[dependency]
         for index in range(first, first + len(steps)):
-            found = self._claim_oldest(granted - claimed, jobs_calling(dependency, [steps[index % len(steps)]]))
+            selected = jobs_calling(dependency, [steps[index % len(steps)]])
+            found = self._claim_oldest(granted - claimed, selected, untried=untried)
             if found:
                 self._next_step_index[dependency] = (index + 1) % len(steps)
             claimed += found
@@ -272,10 +285,12 @@ class Claims:
             if self._claim_oldest(limit, jobs_calling(dependency, self._active_steps())) < limit:
                 self._saturated.discard(dependency)
 
-    def _claim_oldest(self, limit: int, steps: Sequence[Step]) -> int:
+    def _claim_oldest(self, limit: int, steps: Sequence[Step], *, untried: bool = False) -> int:
         if not limit or not steps:
             return 0
-        return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.lease.current))
+        return self._claim_and_track(
+            lambda: self._deps.store.claim_oldest(limit, steps, self._deps.lease.current, untried=untried)
+        )
 
     def _claim_and_track(self, claim: Callable[[], Sequence[Job]]) -> int:
         try:

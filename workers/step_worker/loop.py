@@ -336,8 +336,7 @@ class WorkerLoop:
         return RetryDecider(
             retries=self.settings.retry,
             random=self._deps.random,
-            unhealthy=self._deps.breakers.limited(),
-            outliers=self._deps.breakers.outliers(),
+            breaker=self._deps.breakers.cached,
             may_retry=self._budget.may_retry,
         )
 

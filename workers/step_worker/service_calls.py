@@ -46,8 +46,6 @@ TIMEOUT_CHECK_INTERVAL_S = 0.5
 INLINE_BUDGET_S = 0.5
 SATURATED_WAIT_S = 1.0
 JOBS_PER_SLOT = 16  # jobs that a worker claims for a service that rejects calls
-UNTIMED_STEPS = frozenset({Step.RECOVER, Step.CUSTOM, Step.UNDO})
-"""These steps may make many requests in one call, so a long call does not show that the service is slow."""
 
 
 class ExternalServices(Protocol):
@@ -364,7 +362,7 @@ class CallDispatcher:
             control.record(job.key.step, response, elapsed_s, self.local_delay_s)
         if not (control and control.handles(response)) or dependency in self._breakers.limited():
             error = response if isinstance(response, Exception) else None
-            self._breakers.report(dependency, job, error, 0.0 if job.key.step in UNTIMED_STEPS else elapsed_s)
+            self._breakers.report(dependency, job, error, elapsed_s)
         self._telemetry.record_call(job, response, elapsed_s)
 
     def _abandon(self, pool: call_pools.CallPool, caller: call_pools.Caller, now: float) -> None:

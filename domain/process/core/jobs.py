@@ -90,7 +90,7 @@ class Job(NamedTuple):
     `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
     that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
     `message` is the encrypted free text of the response that is delivered with the job. `suspects_outage` is also
-    set with a response: no call to the service succeeded between `failing_since` and the start of this call.
+    set with a response: a failure of this call counts against the service instead of the job.
     """
 
     key: JobKey

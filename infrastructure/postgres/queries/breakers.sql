@@ -4,9 +4,9 @@
 -- Returns the database time even if there are no breakers.
 SELECT t.at, b.dependency, b.version, b.state, b.since, b.why, b.forced, b.forced_until, b.failure_rate,
     b.troubled_since, b.openings,
-    b.probe_at, b.hold_until, b.issued, b.succeeded, b.failed, b.normal_rate, b.release_rate, b.steady_until, b.tokens,
-        b.tokens_at,
-    b.permit_ids, b.permit_holders, b.permit_expiries, b.failing_orders, b.failing_passed, b.failing_times
+    b.probe_at, b.hold_until, b.issued, b.spare_permits, b.failed, b.normal_rate, b.release_rate, b.steady_until,
+    b.tokens, b.tokens_at,
+    b.permit_ids, b.permit_holders, b.permit_expiries
 FROM (SELECT clock_timestamp() AS at) AS t
 LEFT JOIN breakers b ON true
 
@@ -14,15 +14,14 @@ LEFT JOIN breakers b ON true
 INSERT INTO breakers (
     dependency, version, state, since, why, forced, forced_until, failure_rate, troubled_since, openings, probe_at,
         hold_until,
-    issued, succeeded, failed, normal_rate, release_rate, steady_until, tokens, tokens_at,
-    permit_ids, permit_holders, permit_expiries, failing_orders, failing_passed, failing_times)
+    issued, spare_permits, failed, normal_rate, release_rate, steady_until, tokens, tokens_at,
+    permit_ids, permit_holders, permit_expiries)
 VALUES (
     %(dependency)s, 1, %(state)s, %(since)s, %(why)s, %(forced)s, %(forced_until)s, %(failure_rate)s,
-    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(issued)s, %(succeeded)s, %(failed)s,
+    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(issued)s, %(spare_permits)s, %(failed)s,
         %(normal_rate)s,
     %(release_rate)s, %(steady_until)s, %(tokens)s, %(tokens_at)s,
-    %(permit_ids)s::bigint[], %(permit_holders)s::text[], %(permit_expiries)s::timestamptz[],
-    %(failing_orders)s::text[], %(failing_passed)s::boolean[], %(failing_times)s::integer[])
+    %(permit_ids)s::bigint[], %(permit_holders)s::text[], %(permit_expiries)s::timestamptz[])
 ON CONFLICT DO NOTHING
 
 -- name: update
@@ -30,11 +29,10 @@ UPDATE breakers b
 SET version = b.version + 1, state = %(state)s, since = %(since)s, why = %(why)s, forced = %(forced)s,
     forced_until = %(forced_until)s, failure_rate = %(failure_rate)s, troubled_since = %(troubled_since)s,
     openings = %(openings)s, probe_at = %(probe_at)s, hold_until = %(hold_until)s, issued = %(issued)s,
-    succeeded = %(succeeded)s, failed = %(failed)s, normal_rate = %(normal_rate)s, release_rate = %(release_rate)s,
+    spare_permits = %(spare_permits)s, failed = %(failed)s, normal_rate = %(normal_rate)s, release_rate = %(release_rate)s,
     steady_until = %(steady_until)s, tokens = %(tokens)s, tokens_at = %(tokens_at)s,
     permit_ids = %(permit_ids)s::bigint[], permit_holders = %(permit_holders)s::text[],
-    permit_expiries = %(permit_expiries)s::timestamptz[], failing_orders = %(failing_orders)s::text[],
-    failing_passed = %(failing_passed)s::boolean[], failing_times = %(failing_times)s::integer[]
+    permit_expiries = %(permit_expiries)s::timestamptz[]
 WHERE b.dependency = %(dependency)s AND b.version = %(version)s
 
 -- name: record
@@ -80,26 +78,30 @@ FROM (
 
 -- name: merge_health
 -- Follows `ServiceHealth.merge`. A success in the future is dropped, because the clock has been set back.
-INSERT INTO service_health AS h (dependency, succeeded_at, failing_since)
-SELECT * FROM unnest(%(dependencies)s::text[], %(successes)s::timestamptz[], %(failures)s::timestamptz[]) ORDER BY 1
+INSERT INTO service_health AS h (dependency, succeeded_at, failing_since, needed_retry, streak)
+SELECT * FROM unnest(
+    %(dependencies)s::text[], %(successes)s::timestamptz[], %(failures)s::timestamptz[], %(retries)s::boolean[],
+    %(streaks)s::bigint[])
+ORDER BY 1
 ON CONFLICT (dependency) DO UPDATE
 SET (succeeded_at, failing_since) = (
     SELECT s.at, (
         SELECT min(f) FROM unnest(ARRAY[h.failing_since, excluded.failing_since]) AS f WHERE s.at IS NULL OR f > s.at)
     FROM (
         SELECT max(t) AS at FROM unnest(ARRAY[h.succeeded_at, excluded.succeeded_at]) AS t WHERE t <= clock_timestamp()
-    ) AS s)
-RETURNING h.dependency, h.succeeded_at, h.failing_since
+    ) AS s),
+    needed_retry = h.needed_retry OR excluded.needed_retry,
+    streak = excluded.streak + CASE WHEN excluded.needed_retry THEN 0 ELSE h.streak END
+RETURNING h.dependency, h.succeeded_at, h.failing_since, h.needed_retry, h.streak
 
 -- name: failing_services
 SELECT h.dependency, h.failing_since FROM service_health h WHERE h.failing_since < %(before)s
 
 -- name: failed_jobs
--- A job keeps its last error after a successful poll, but not its failure times. A refused connection adds no time.
 SELECT count(*) OVER (), r.order_id, r.last_error
 FROM step_runs r
 WHERE r.state <> 'dead' AND r.step = ANY (%(steps)b::text[])
   AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
-  AND r.last_error IS NOT NULL AND (r.failed_at <> '{}' OR starts_with(r.last_error, 'Unavailable:'))
+  AND r.last_error IS NOT NULL AND job_has_failed(r.failed_at, r.last_error)
 ORDER BY r.failed_at[1], r.due_at
 LIMIT 1

@@ -16,7 +16,29 @@ WITH due AS (
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
       AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
+      AND NOT (%(untried)s AND job_has_failed(r.failed_at, r.last_error))
     ORDER BY r.wake_at
+    LIMIT %(limit)s
+    FOR UPDATE SKIP LOCKED
+)
+UPDATE step_runs r
+SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = nextval('epochs'),
+    first_tried_at = coalesce(r.first_tried_at, clock_timestamp()), parked_on = NULL, lost_by = NULL
+FROM due
+WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
+RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
+    clock_timestamp()
+
+-- name: claim_probes
+WITH due AS (
+    SELECT r.order_id, r.step, r.part, r.ordinal
+    FROM step_runs r
+    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()
+      AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+      AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
+      AND NOT job_has_failed(r.failed_at, r.last_error)
+    ORDER BY r.due_at DESC
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
 )
@@ -110,35 +132,6 @@ SELECT EXISTS (
     WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() - %(min_wait)s::interval
       AND r.step = ANY (%(steps)b::text[])
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[]))
-
--- name: restore_attempts
-UPDATE step_runs r
-SET attempts = greatest(r.attempts - cardinality(r.failed_at) + cardinality(k.kept), 0), failed_at = k.kept
-FROM (
-    SELECT s.order_id, s.step, s.part, s.ordinal, ARRAY(SELECT f FROM unnest(s.failed_at) f WHERE f < %(since)s) AS kept
-    FROM step_runs s
-    WHERE s.step = ANY (%(steps)b::text[])
-      AND job_is_selected(s.step, s.dependency, %(only)s, %(excluded)b::text[])
-      AND s.state <> 'dead'
-      AND s.failed_at[cardinality(s.failed_at)] >= %(since)s
-    FOR UPDATE SKIP LOCKED
-) k
-WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
-
--- name: exclude_outage_time
-UPDATE step_runs r
-SET failed_at = k.moved
-FROM (
-    SELECT s.order_id, s.step, s.part, s.ordinal,
-        ARRAY(SELECT CASE WHEN f < %(began)s THEN f + (%(ended)s - %(began)s) ELSE f END FROM unnest(s.failed_at) f
-        ORDER BY 1) AS moved
-    FROM step_runs s
-    WHERE s.step = ANY (%(steps)b::text[])
-      AND job_is_selected(s.step, s.dependency, %(only)s, %(excluded)b::text[])
-      AND s.state <> 'dead' AND s.failed_at[1] < %(began)s
-    FOR UPDATE SKIP LOCKED
-) k
-WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
 
 -- name: dead_owners
 -- Runs several times a second, so it does not read the job queue while all owners are alive.

@@ -121,8 +121,6 @@ class Worker(Process):
         self.breakers = SharedBreakers(
             FlakyBreakerStore(world.breaker_store, self.connection),
             process=f"{self.name}.{self.incarnation}",
-            restore_attempts=self.connection.wrap(world.database.store.restore_attempts),
-            exclude_outage_time=self.connection.wrap(world.database.store.exclude_outage_time),
             clock=self.monotonic,
             random=self.rng.random,
         )

@@ -25,6 +25,7 @@ LEGAL_TRANSITIONS = {
     "half_open": {"open", "recovering"},
     "recovering": {"open", "closed"},
 }
+SPARE_PROBES = 100  # per outage, for jobs that have not called the service before
 NETWORK_DELAY = timedelta(seconds=0.2)
 PARTITION_DRAIN_TIME = timedelta(seconds=0.5)  # the service reads all delayed requests one after another
 
@@ -67,8 +68,11 @@ def _forbidden_calls(
 ) -> Iterator[str]:
     propagation_delay = timedelta(seconds=expect.blind_s)
     known_to_all = datetime.min.replace(tzinfo=now.tzinfo)  # when every process has learned of the last opening
+    spare = 0
     for row, following in pairwise([*transitions, {"at": now.isoformat()}]):
         since, until = parse_timestamp(row["at"]), parse_timestamp(following["at"]) - NETWORK_DELAY
+        if row["before"] == "closed":
+            spare = 0 if row["who"] else SPARE_PROBES
         if row["after"] == "open":
             known_to_all = since + propagation_delay
             late = [at for at, _ in calls if known_to_all < at < until]
@@ -78,7 +82,10 @@ def _forbidden_calls(
             # An earlier call is no probe if its process may still have taken the breaker to be closed.
             earliest = min(since, max(since - NETWORK_DELAY, known_to_all))
             probes = {subject for at, subject in calls if earliest < at < until}
-            if len(probes) > expect.permits:
+            new = probes - {subject for at, subject in calls if at <= earliest}
+            passed_on = min(len(new), spare, max(0, len(probes) - expect.permits))
+            spare -= passed_on
+            if len(probes) - passed_on > expect.permits:
                 yield f"became half-open at {since} and was called for {len(probes)} runs (limit {expect.permits})"
 
 

@@ -11,7 +11,6 @@ from threading import Barrier
 import pytest
 
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
-from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.breakers.state_machine import apply
@@ -34,14 +33,13 @@ FULL_BREAKER = Breaker(
     hold_until=AT,
     permits=(Permit(id=7, holder="w1", expires_at=AT), Permit(id=8, holder="w2", expires_at=AT)),
     issued=8,
-    succeeded=1,
+    spare_permits=7,
     failed=1,
     normal_rate=12.5,
     release_rate=16.25,
     steady_until=AT,
     tokens=0.5,
     tokens_at=AT,
-    failing=(FailingOrder(order_id="o-1", passed=True, times=2), FailingOrder(order_id="o-2")),
 )
 TIMEOUT_S = 20.0
 
@@ -78,6 +76,11 @@ class BreakerStoreContract:
         assert merge(succeeded_at=2) == health(succeeded_at=2, failing_since=3)
         assert merge(succeeded_at=6) == health(succeeded_at=6)
         assert merge(succeeded_at=1, failing_since=5) == health(succeeded_at=6)
+
+    def test_a_successful_retry_restarts_the_streak_of_successes(self, breaker_store: BreakerStore) -> None:
+        observations = [ServiceHealth(streak=5), ServiceHealth(needed_retry=True, streak=1), ServiceHealth(streak=2)]
+        merged = [breaker_store.merge_health({"carrier": observed})["carrier"] for observed in observations]
+        assert [(health.needed_retry, health.streak) for health in merged] == [(False, 5), (True, 1), (True, 3)]
 
     def test_store_is_initially_empty(self, breaker_store: BreakerStore) -> None:
         now, breakers = breaker_store.read()

@@ -1,18 +1,17 @@
-"""Job queue contract tests for jobs suspected of crashing workers, outage accounting and rebuilding missing jobs."""
+"""Job queue contract tests for jobs suspected of crashing workers, circuit breaker probes and rebuilding missing jobs."""
 
-from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from tests.kit.contracts.job_queue import ALL_STEPS, WorkerFixtures
 from tests.kit.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
 
 
 class PoisonJobContract(WorkerFixtures):
-    """Runs that repeatedly crash their workers, and attempts lost to an outage."""
+    """Runs that repeatedly crash their workers, and the order of claims."""
 
     def test_job_with_two_crashes_is_claimed_only_as_a_poison_suspect(
         self, store: Store, advance: Advance, holder: LeaseOwner
@@ -79,38 +78,20 @@ class PoisonJobContract(WorkerFixtures):
         assert {run.key.order_id for run in store.claim_oldest(2, [Step.LABEL], holder)} == {"o1", "o2"}
         assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder)} == {"o3", "o4"}
 
-    def test_attempts_that_failed_in_an_outage_are_restored(
+    def test_probes_are_the_newest_jobs_that_have_not_failed(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
-        enqueue(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
-        settle(store, claim(store, run_key("o1"), holder), "ready")
-        advance(HOUR)
-        for key in [run_key("o1"), run_key("o1"), run_key("o2", Step.RISK)]:
-            settle(store, claim(store, key, holder), "ready")
-        running = claim(store, run_key("o1"), holder)
-        assert store.restore_attempts([Step.LABEL], store.now() - HOUR / 2) == 1
-        assert store.restore_attempts([Step.LABEL], store.now() - HOUR / 2) == 0
-        stored = row(store, run_key("o1"))
-        assert stored is not None
-        assert (stored.state, stored.attempts) == ("running", running.attempts - 2)
-        assert claim(store, run_key("o2", Step.RISK), holder).attempts == 2
-
-    def test_outage_time_is_excluded_from_failure_age(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
-        enqueue(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
-        for key in (run_key("o1"), run_key("o2", Step.RISK)):
-            settle(store, claim(store, key, holder), "ready")
-        advance(30 * HOUR)
-        now = store.now()
-        assert store.exclude_outage_time([Step.LABEL], now - 29 * HOUR, now) == 1
-        assert store.exclude_outage_time([Step.LABEL], now - 29 * HOUR, now) == 0
-        assert failure_age(store, claim(store, run_key("o1"), holder)) < 2 * HOUR
-        assert failure_age(store, claim(store, run_key("o2", Step.RISK), holder)) >= 30 * HOUR
-
-
-def failure_age(store: Store, run: Job) -> timedelta:
-    """Return the time since the run's first counted failure."""
-    assert run.failing_since is not None
-    return store.now() - run.failing_since
+        for order_id in ("o1", "o2", "o3", "failed", "unreachable"):
+            enqueue(store, run_key(order_id))
+            advance(HOUR)
+        settle(store, claim(store, run_key("failed"), holder), "ready")
+        unreachable = claim(store, run_key("unreachable"), holder)
+        settle(store, unreachable, "ready", keep_attempt=False, error="Unavailable: refused")
+        settle(store, claim(store, run_key("o3"), holder), "ready", keep_attempt=False, parked_on="carrier")
+        assert [run.key.order_id for run in store.claim_probes(1, [Step.LABEL], holder)] == ["o3"]
+        assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder, untried=True)} == {"o1", "o2"}
+        assert list(store.claim_probes(9, [Step.LABEL], holder)) == []
+        assert len(store.claim_oldest(9, [Step.LABEL], holder)) == 2
 
 
 def crash(store: Store, advance: Advance, key: JobKey, *, times: int) -> None:

@@ -9,9 +9,8 @@ from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
-from orderwright.domain.process.steps.job_dependencies import JobFilter
 from tests.kit.memory.dead_letter_table import DeadLetterTable
-from tests.kit.memory.job_table import JobTable, selects
+from tests.kit.memory.job_table import JobTable
 from tests.kit.memory.undo_log import UndoLog
 
 LEASE_RETENTION = timedelta(hours=1)
@@ -39,9 +38,16 @@ class MemoryJobQueue:
         with self._changes.atomic():
             return self._claim(self._work.overdue(limit, steps), holder)
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+    def claim_oldest(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
+    ) -> Sequence[Job]:
         with self._changes.atomic():
-            rows = sorted(self._work.due(self._work.rows(), steps), key=lambda row: row.wake_at)
+            rows = self._work.untried(steps) if untried else self._work.due(self._work.rows(), steps)
+            return self._claim(sorted(rows, key=lambda row: row.wake_at)[:limit], holder)
+
+    def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        with self._changes.atomic():
+            rows = sorted(self._work.untried(steps), key=lambda row: row.due_at, reverse=True)
             return self._claim(rows[:limit], holder)
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
@@ -53,16 +59,6 @@ class MemoryJobQueue:
         with self._changes.atomic():
             cutoff = self._clock() - min_wait
             return any(row.due_at <= cutoff for row in self._work.suspects(steps))
-
-    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
-        with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and selects(JobFilter.of(steps), row)]
-            return sum(self._work.restore_attempts(row, since) for row in rows)
-
-    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and selects(JobFilter.of(steps), row)]
-            return sum(self._work.exclude_outage_time(row, began, ended) for row in rows)
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None

@@ -70,6 +70,11 @@ class JobTable:
         """Return the ready, due rows of these steps, excluding suspected poison runs."""
         return [row for row in self._ready(rows, steps) if row.crashes < POISON_CRASH_THRESHOLD]
 
+    def untried(self, steps: Sequence[Step]) -> list[JobRow]:
+        """Return the due rows of these steps that have not failed."""
+        rows = [row for row in self.due(self.rows(), steps) if row.key not in self._failure_times]
+        return [row for row in rows if not (row.last_error or "").startswith("Unavailable:")]
+
     def suspects(self, steps: Sequence[Step]) -> list[JobRow]:
         """Return the suspected poison runs of these steps that are ready and due."""
         return [row for row in self._ready(self.rows(), steps) if row.crashes >= POISON_CRASH_THRESHOLD]
@@ -127,24 +132,6 @@ class JobTable:
             self._set_crashed_owner(row.key, None)
             self._put(row._replace(crashes=max(row.crashes - 1, 0)))
         return len(orphaned)
-
-    def restore_attempts(self, row: JobRow, since: datetime) -> bool:
-        """Restore the attempts that failed since the given time. Return whether there were any."""
-        failed = self._failure_times.get(row.key, ())
-        kept = tuple(at for at in failed if at < since)
-        if kept == failed:
-            return False
-        self._set_failed(row.key, kept)
-        self._put(row._replace(attempts=max(row.attempts - len(failed) + len(kept), 0)))
-        return True
-
-    def exclude_outage_time(self, row: JobRow, began: datetime, ended: datetime) -> bool:
-        """Exclude an outage from the age of earlier failures. Return whether there were any."""
-        failed = self._failure_times.get(row.key, ())
-        if not failed or failed[0] >= began:
-            return False
-        self._set_failed(row.key, tuple(sorted(at + (ended - began) if at < began else at for at in failed)))
-        return True
 
     def _ready(self, rows: Iterable[JobRow], steps: Sequence[Step]) -> list[JobRow]:
         now, selected = self._clock(), JobFilter.of(steps)

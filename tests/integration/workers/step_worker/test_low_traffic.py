@@ -94,8 +94,6 @@ class LowTrafficShop(InProcessPipeline):
         breakers = SharedBreakers(
             self.breaker_store,
             process="w",
-            restore_attempts=self.store.restore_attempts,
-            exclude_outage_time=self.store.exclude_outage_time,
             clock=clock,
             random=self.rng.random,
         )

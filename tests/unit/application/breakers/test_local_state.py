@@ -3,7 +3,7 @@
 from orderwright.application.breakers.local_state import CallWindow, TripReason
 from orderwright.application.breakers.model import Limits
 
-LIMITS = Limits()
+LIMITS = Limits(slow_s=4.0)
 
 
 def feed(
@@ -58,11 +58,12 @@ def test_trips_on_few_failures_under_low_traffic() -> None:
     assert feed(window(), "xxxx", every=4.0) is None
     tripped = feed(window(), "xxxxx", every=4.0)
     assert tripped is not None
-    assert tripped.failing_since == 0.0
+    assert tripped.reason == "5 of the last 5 calls failed"
 
 
 def test_does_not_trip_on_a_single_failing_order() -> None:
     assert feed(window(), "x" * 15, every=4.0, orders=1) is None
+    assert feed(window(), "x" * 200, orders=1) is None
 
 
 def test_success_resets_consecutive_failures() -> None:
@@ -71,14 +72,6 @@ def test_success_resets_consecutive_failures() -> None:
 
 def test_does_not_trip_on_short_failure_burst_under_high_traffic() -> None:
     assert feed(window(), "." * 50 + "xxxxxx" + "." * 50) is None
-
-
-def test_trip_reports_time_of_first_failure() -> None:
-    calls = window()
-    feed(calls, "." * 20)
-    tripped = feed(calls, "x" * 30, start=5.0)
-    assert tripped is not None
-    assert tripped.failing_since == 5.0
 
 
 def test_clear_discards_recorded_calls() -> None:

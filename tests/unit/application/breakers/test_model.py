@@ -82,33 +82,20 @@ def test_permit_of_crashed_process_expires() -> None:
     assert granted(HALF_OPEN, 100, 10 + LIMITS.permit_s + 1) == 3
 
 
-def test_used_permit_is_not_reissued() -> None:
-    once = after(HALF_OPEN, (11, probed(1, succeeded=True)))
-    assert granted(once, 100, 10 + LIMITS.permit_s + 1) == 2
+def test_a_failed_probe_reopens_the_breaker_when_the_other_permits_have_expired() -> None:
+    once = after(HALF_OPEN, (11, probed(1, succeeded=False)))
+    assert granted(once, 100, 12) == 0
+    assert after(once, (10 + LIMITS.permit_s + 1, RequestGrants(count=1, holder="w"))).state is State.OPEN
 
 
 def test_returned_permit_is_reissued() -> None:
     assert granted(after(HALF_OPEN, (11, ReturnGrants(permits=frozenset({2})))), 100, 11) == 1
 
 
-def test_most_probes_have_to_succeed() -> None:
-    one_failed = after(HALF_OPEN, (11, probed(1, succeeded=False)))
-    assert one_failed.state is State.HALF_OPEN
-    assert after(one_failed, (11, probed(2, succeeded=True)), (11, probed(3, succeeded=True))).state is State.RECOVERING
-    assert after(one_failed, (11, probed(2, succeeded=False))).state is State.OPEN
-
-
-def test_one_successful_probe_suffices_when_backlog_is_empty() -> None:
-    once = after(HALF_OPEN, (11, probed(1, succeeded=True)), (11, ReturnGrants(permits=frozenset({2, 3}))))
-    assert after(once, (12, BacklogMeasured(backlog=1))).state is State.HALF_OPEN
-    assert after(once, (12, BacklogMeasured(backlog=0))).state is State.RECOVERING
-    assert after(once, (12, BacklogMeasured(backlog=0)), (13, BacklogMeasured(backlog=0))).state is State.CLOSED
-
-
-def test_recovery_waits_for_probes_in_flight() -> None:
-    once = after(HALF_OPEN, (11, probed(1, succeeded=True)))
-    assert after(once, (12, BacklogMeasured(backlog=0))).state is State.HALF_OPEN
-    assert after(once, (10 + LIMITS.permit_s + 1, BacklogMeasured(backlog=0))).state is State.RECOVERING
+def test_one_successful_probe_outweighs_earlier_failures() -> None:
+    two_failed = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, probed(2, succeeded=False)))
+    assert after(two_failed, (14, probed(3, succeeded=True))).state is State.RECOVERING
+    assert after(two_failed, (14, probed(3, succeeded=False))).state is State.OPEN
 
 
 def test_empty_backlog_alone_does_not_start_recovery() -> None:
@@ -119,9 +106,9 @@ def test_empty_backlog_alone_does_not_start_recovery() -> None:
 
 
 def test_probe_result_from_earlier_phase_is_ignored() -> None:
-    again = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, probed(2, succeeded=False)))
+    again = after(HALF_OPEN, (11, probed(1, succeeded=False)), (30, probed(2, succeeded=False)))
     later_on = after(again, (60, RequestGrants(count=3, holder="w")), (61, probed(3, succeeded=True)))
-    assert (later_on.succeeded, later_on.failed) == (0, 0)
+    assert later_on.state is State.HALF_OPEN
     assert len(later_on.permits) == 3
 
 
@@ -175,7 +162,7 @@ def test_recovery_rate_is_constant_for_expected_recovery_time() -> None:
 
 def test_failures_during_recovery_reopen_breaker() -> None:
     again = after(recovering(), (12, TRIP))
-    assert (again.state, again.openings) == (State.OPEN, 2)
+    assert (again.state, again.openings) == (State.OPEN, 1)
 
 
 def test_retry_after_pauses_closed_breaker_then_limits_rate() -> None:

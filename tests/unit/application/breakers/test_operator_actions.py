@@ -22,8 +22,7 @@ class Harness:
     def __init__(self) -> None:
         self.seconds = 0.0
         self.store = MemoryBreakers(lambda: START + timedelta(seconds=self.seconds), self.waiting)
-        self.excluded_periods: list[tuple[datetime, datetime]] = []
-        self.control = BreakerControl(self.store, LIMITS, process="cli", exclude_outage_time=self.exclude_outage_time)
+        self.control = BreakerControl(self.store, LIMITS, process="cli")
         self.breakers = SharedBreakers(
             self.store, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, refresh_interval_s=0.0
         )
@@ -31,19 +30,6 @@ class Harness:
     @staticmethod
     def waiting(steps: Sequence[Step], limit: int) -> int:
         return min(limit, 12 if Step.CAPTURE in steps else 0)
-
-    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
-        assert set(steps) == {
-            Step.AUTHORIZE,
-            Step.CAPTURE,
-            Step.VOID,
-            Step.SYNC,
-            Step.REFUND,
-            Step.RECOVER,
-            Step.SURCHARGE,
-        }
-        self.excluded_periods.append((began, ended))
-        return 1
 
     def view(self, name: str = "payment") -> BreakerView:
         return next(view for view in self.control.view() if view.dependency == name)
@@ -151,7 +137,7 @@ def test_manual_close_excludes_outage_from_retry_deadlines(harness: Harness) -> 
     harness.fail()
     harness.advance(3600.0)
     harness.force(State.OPEN)
-    assert harness.excluded_periods == []
     harness.force(State.CLOSED)
-    harness.force(State.CLOSED)
-    assert harness.excluded_periods == [(START, START + timedelta(seconds=3600.0))]
+    harness.advance(60.0)
+    now, breakers = harness.store.read()
+    assert breakers["payment"].outage_time(START, now) == timedelta(hours=1)

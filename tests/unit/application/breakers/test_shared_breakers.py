@@ -18,7 +18,6 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.core.jobs import Step
 from tests.kit.breaker_fleet import (
     LIMITS,
     REPLAYED_ERROR,
@@ -99,43 +98,10 @@ def test_replayed_error_does_not_affect_breaker(fleet: Fleet) -> None:
 
 
 def test_slow_responses_open_breaker(fleet: Fleet) -> None:
-    breakers = fleet.process()
+    breakers = fleet.process(limits=Limits(slow_s=4.0))
     fleet.seconds += 10
-    calls(breakers, LIMITS.minimum_calls, elapsed_s=LIMITS.slow_s)
+    calls(breakers, LIMITS.minimum_calls, elapsed_s=4.0)
     assert fleet.state() is State.OPEN
-
-
-def test_opening_restores_attempts_immediately_and_again_later(fleet: Fleet) -> None:
-    breakers = fleet.process()
-    began = fleet.now()
-    for number in range(LIMITS.minimum_calls):
-        breakers.report("payment", run(number), SERVER_ERROR, 0.0)
-        fleet.seconds += 0.1
-    ((steps, since),) = fleet.restored
-    assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.SYNC, Step.REFUND, Step.RECOVER, Step.SURCHARGE}
-    assert began - timedelta(seconds=10) < since <= began
-    fleet.seconds += 2.5
-    breakers.refresh()
-    assert fleet.restored == [(steps, since)] * 2
-
-
-def test_unreachable_service_restores_attempts_once_per_failure_series(fleet: Fleet) -> None:
-    breakers = fleet.process()
-    began = fleet.now()
-    for error in (SERVER_ERROR, UNREACHABLE, UNREACHABLE, None, UNREACHABLE):
-        breakers.report("payment", run(), error, 0.0)
-        fleet.seconds += 0.1
-    assert fleet.state() is State.CLOSED
-    start_times = [since for _, since in fleet.restored]
-    assert len(start_times) == 2
-    assert began - timedelta(seconds=10) < start_times[0] <= began < start_times[1] + timedelta(seconds=5)
-
-
-def test_isolated_server_errors_do_not_restore_attempts(fleet: Fleet) -> None:
-    breakers = fleet.process()
-    for _ in range(3):
-        breakers.report("payment", run(), SERVER_ERROR, 0.0)
-    assert fleet.restored == []
 
 
 def test_closing_excludes_outage_from_retry_deadlines(fleet: Fleet) -> None:
@@ -143,31 +109,11 @@ def test_closing_excludes_outage_from_retry_deadlines(fleet: Fleet) -> None:
     open_breaker(fleet, breakers)
     began = fleet.now()
     half_open(fleet, breakers)
-    calls(breakers, LIMITS.permits - 1)
-    assert (fleet.state(), fleet.excluded_periods) == (State.RECOVERING, [])
+    calls(breakers, 1)
     fleet.seconds += 100
     breakers.refresh()
-    assert (fleet.state(), fleet.excluded_periods) == (State.CLOSED, [(began, fleet.now())])
-
-
-def test_single_probe_closes_breaker_when_backlog_is_empty(fleet: Fleet) -> None:
-    breakers = fleet.process()
-    open_breaker(fleet, breakers)
-    half_open(fleet, breakers)
-    calls(breakers, 1)
-    breakers.return_unused("payment", LIMITS.permits - 1)
-    for state in (State.RECOVERING, State.CLOSED):
-        fleet.seconds += 1
-        breakers.refresh()
-        assert fleet.state() is state
-
-
-def test_only_the_opening_process_restores_attempts(fleet: Fleet) -> None:
-    first, second = fleet.process("one"), fleet.process("other")
-    for number in range(LIMITS.minimum_calls):
-        for breakers in (first, second):
-            breakers.report("payment", run(number), SERVER_ERROR, 0.0)
-    assert len(fleet.restored) == 1
+    assert fleet.state() is State.CLOSED
+    assert breakers.cached("payment").outage_time(began, fleet.now() + timedelta(days=1)) == fleet.now() - began
 
 
 def test_half_open_admits_only_jobs_with_permits(fleet: Fleet) -> None:
@@ -185,7 +131,7 @@ def test_successful_probes_release_backlog_at_limited_rate(fleet: Fleet) -> None
     fleet.backlog = 1000
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2)
+    calls(breakers, 1)
     assert fleet.state() is State.RECOVERING
     fleet.seconds += 1.0
     assert breakers.grant("payment", 100) == 1
@@ -198,24 +144,36 @@ def test_failed_probes_reopen_breaker(fleet: Fleet) -> None:
     breakers = fleet.process()
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2, SERVER_ERROR)
+    calls(breakers, 3, UNREACHABLE)
     assert fleet.state() is State.OPEN
     assert breakers.grant("payment", 10) == 0
 
 
-def test_a_slow_probe_is_a_failed_probe(fleet: Fleet) -> None:
+def test_only_a_limited_number_of_new_jobs_pass_on_their_permits(fleet: Fleet) -> None:
     breakers = fleet.process()
     open_breaker(fleet, breakers)
+    granted = half_open(fleet, breakers, wanted=1)
+    probes = 0
+    while granted:
+        calls(breakers, 1, SERVER_ERROR)
+        probes += 1
+        granted = breakers.grant("payment", 1)
+    assert (probes, fleet.state()) == (LIMITS.spare_permits + 1, State.OPEN)
+
+
+def test_a_slow_probe_is_a_failed_probe(fleet: Fleet) -> None:
+    breakers = fleet.process(limits=Limits(slow_s=4.0))
+    open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2, elapsed_s=5.0)
+    calls(breakers, 3, elapsed_s=5.0)
     assert fleet.state() is State.OPEN
 
 
 def test_service_with_its_own_timeout_recovers_through_slow_probes(fleet: Fleet) -> None:
-    breakers = fleet.process(limits=Limits(slow_services={"payment": 65.0}))
+    breakers = fleet.process(limits=Limits(slow_s=4.0, slow_services={"payment": 65.0}))
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2, elapsed_s=30.0)
+    calls(breakers, 1, elapsed_s=30.0)
     assert fleet.state() in {State.RECOVERING, State.CLOSED}
 
 
@@ -224,10 +182,10 @@ def test_calls_started_before_state_change_are_ignored(fleet: Fleet) -> None:
     fleet.backlog = 1000
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2)
+    calls(breakers, 1)
     fleet.seconds += 1.0
     for number in range(100):
-        breakers.report("payment", run(number), SERVER_ERROR, 1.5)
+        breakers.report("payment", run(number), UNREACHABLE, 1.5)
     assert fleet.state() is State.RECOVERING
 
 
@@ -245,7 +203,7 @@ def test_breaker_closes_when_backlog_is_empty(fleet: Fleet) -> None:
     fleet.backlog = 1000
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2)
+    calls(breakers, 1)
     fleet.seconds += 1.0
     breakers.refresh()
     assert fleet.state() is State.RECOVERING
@@ -269,7 +227,6 @@ def test_retry_after_pauses_all_processes(fleet: Fleet) -> None:
     fleet.seconds += 2.0
     second.refresh()
     assert second.grant("payment", 10) == 1
-    assert fleet.restored == []
 
 
 def test_rate_limited_probe_returns_its_permit(fleet: Fleet) -> None:
@@ -291,7 +248,7 @@ def test_normal_rate_is_measured_while_closed(fleet: Fleet) -> None:
         breakers.refresh()
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2)
+    calls(breakers, 1)
     fleet.seconds += 1.0
     assert breakers.grant("payment", 1000) == pytest.approx(100 * LIMITS.release_factor * LIMITS.burst_s, abs=1)
 
@@ -301,7 +258,7 @@ def test_call_with_status_lookup_uses_two_tokens(fleet: Fleet) -> None:
     fleet.backlog = 1000
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
-    calls(breakers, 2)
+    calls(breakers, 1)
     admitted = 0
     for number in range(100):
         fleet.seconds += 1.0
@@ -389,7 +346,7 @@ def test_the_history_has_no_gap_after_a_change_during_a_store_outage(fleet: Flee
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
     fleet.store_down, fleet.backlog = True, 1000
-    calls(breakers, LIMITS.permits - 1)
+    calls(breakers, 1)
     fleet.store_down = False
     for _ in range(2):
         fleet.seconds += 1
@@ -418,19 +375,3 @@ def test_service_without_breaker_is_never_limited(fleet: Fleet) -> None:
         breakers.report("nobody", run(number), SERVER_ERROR, 0.0)
     breakers.admit("nobody", run())
     assert breakers.grant("nobody", 7) == 7
-
-
-def test_recovery_that_starts_during_a_backlog_count_is_not_cut_short(fleet: Fleet, monkeypatch) -> None:
-    breakers = fleet.process(limits=Limits(release_floor=20))
-    open_breaker(fleet, breakers)
-    half_open(fleet, breakers)
-    calls(breakers, 1)
-
-    def count_while_a_probe_succeeds(_steps, limit):
-        calls(breakers, 1)
-        return min(1000, limit)
-
-    monkeypatch.setattr(breakers._store, "count_waiting", count_while_a_probe_succeeds)
-    fleet.seconds += 0.5
-    breakers.refresh()
-    assert fleet.state() is State.RECOVERING

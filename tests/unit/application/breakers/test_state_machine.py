@@ -13,6 +13,7 @@ from orderwright.application.breakers.model import (
     Granted,
     Input,
     Limits,
+    PassTurn,
     Pause,
     Permit,
     ProbeFinished,
@@ -101,6 +102,11 @@ class BreakerMachine(RuleBasedStateMachine):
     def request_pause(self, seconds: float | None, rate: float) -> None:
         self.feed(Pause(seconds=seconds, why="429", normal_rate=rate))
 
+    @rule()
+    def pass_turn(self) -> None:
+        spare = self.breaker.spare_permits
+        assert spare - self.feed(PassTurn()) == self.breaker.spare_permits >= 0
+
     @rule(backlog=st.integers(0, 100))
     def measure_backlog(self, backlog: int) -> None:
         self.feed(BacklogMeasured(backlog=backlog))
@@ -114,7 +120,7 @@ class BreakerMachine(RuleBasedStateMachine):
     def permits_stay_within_limit(self) -> None:
         breaker = self.breaker
         live = [permit for permit in breaker.permits if permit.expires_at > self.now]
-        assert len(live) + breaker.succeeded + breaker.failed <= LIMITS.permits
+        assert len(live) + breaker.failed <= LIMITS.permits
         assert not (breaker.permits and breaker.state is not State.HALF_OPEN)
 
     def teardown(self) -> None:

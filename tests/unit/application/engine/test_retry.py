@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.breakers.model import Breaker, State
 from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider, RetryPolicy, RetryTable, is_unexpected
 from orderwright.domain.errors import (
     BreakerOpen,
@@ -105,6 +106,10 @@ def test_reason_is_printable_and_encodable(text: str) -> None:
     reason.encode()
 
 
+def recovering(dependency: str) -> Breaker:
+    return Breaker(dependency=dependency, state=State.RECOVERING, troubled_since=NOON - timedelta(days=2))
+
+
 def decider(**rules: Any) -> RetryDecider:
     return RetryDecider(**{"retries": RetryTable(default=POLICY), "random": half, **rules})
 
@@ -133,33 +138,41 @@ def test_retries_stop_at_the_deadline(age_s: int, decision: type) -> None:
 
 @pytest.mark.parametrize("error", [Transient("x"), OutcomeUnknown("x"), ZeroDivisionError("x")])
 def test_failure_uses_no_attempt_while_the_breaker_is_not_closed(error: Exception) -> None:
-    decision = decider(unhealthy=frozenset({"payment"})).decide(
-        error, make_run(99, since=NOON - timedelta(days=99)), NOON
+    decision = decider(breaker=recovering).decide(
+        error, make_run(99, since=NOON - timedelta(days=99))._replace(suspects_outage=True), NOON
     )
     assert isinstance(decision, Retry)
     assert not decision.keep_attempt
 
 
-def test_outlier_order_uses_attempts_regardless_of_the_breaker() -> None:
-    with_outlier = decider(unhealthy=frozenset({"payment"}), outliers=frozenset({("payment", make_run().key.order_id)}))
-    decision = with_outlier.decide(OutcomeUnknown("x"), make_run(), NOON)
+@pytest.mark.parametrize(("age_hours", "decision"), [(71, Retry), (73, GiveUp)])
+def test_the_deadline_excludes_an_outage(age_hours: int, decision: type) -> None:
+    run = make_run(2, since=NOON - timedelta(hours=age_hours))
+    assert isinstance(decider(breaker=recovering).decide(Transient("x"), run, NOON), decision)
+
+
+def test_a_job_that_is_at_fault_uses_attempts_regardless_of_the_breaker() -> None:
+    in_recovery = decider(breaker=recovering)
+    decision = in_recovery.decide(OutcomeUnknown("x"), make_run(), NOON)
     assert isinstance(decision, Retry)
     assert decision.keep_attempt
-    assert isinstance(with_outlier.decide(OutcomeUnknown("x"), make_run(99), NOON), GiveUp)
-    assert isinstance(with_outlier.decide(Unavailable("nobody there"), make_run(99), NOON), Retry)
+    assert isinstance(in_recovery.decide(OutcomeUnknown("x"), make_run(99), NOON), GiveUp)
+    assert isinstance(in_recovery.decide(Unavailable("nobody there"), make_run(99), NOON), Retry)
 
 
 def test_replayed_error_response_uses_an_attempt_regardless_of_the_breaker() -> None:
     """Otherwise a shop with no other payments would retry forever."""
     error = OutcomeUnknown("x", remembered=True)
-    decision = decider(unhealthy=frozenset({"payment"})).decide(error, make_run(), NOON)
+    decision = decider(breaker=recovering).decide(error, make_run(), NOON)
     assert isinstance(decision, Retry)
     assert decision.keep_attempt
-    assert isinstance(decider(unhealthy=frozenset({"payment"})).decide(error, make_run(99), NOON), GiveUp)
+    assert isinstance(
+        decider(breaker=recovering).decide(error, make_run(99)._replace(suspects_outage=True), NOON), GiveUp
+    )
 
 
 def test_permanent_error_is_not_retried_regardless_of_the_breaker() -> None:
-    assert decider(unhealthy=frozenset({"payment"})).decide(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
+    assert decider(breaker=recovering).decide(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
 
 
 def test_open_breaker_parks_the_job_without_backoff() -> None:
@@ -176,7 +189,7 @@ def test_rate_limited_job_is_delayed_without_using_an_attempt() -> None:
 
 def test_retry_over_budget_waits_longer_without_using_an_attempt() -> None:
     within = decider().decide(Transient("x"), make_run(), NOON)
-    beyond = decider(may_retry=lambda _dependency: False).decide(Transient("x"), make_run(), NOON)
+    beyond = decider(may_retry=lambda _dependency: False).decide(Transient("x"), make_run(since=NOON), NOON)
     assert isinstance(within, Retry)
     assert isinstance(beyond, Retry)
     assert (within.keep_attempt, beyond.keep_attempt) == (True, False)
@@ -184,7 +197,7 @@ def test_retry_over_budget_waits_longer_without_using_an_attempt() -> None:
 
 
 def test_retry_budget_is_ignored_while_the_breaker_is_not_closed() -> None:
-    outage: dict[str, Any] = {"may_retry": lambda _dependency: False, "unhealthy": frozenset({"payment"})}
+    outage: dict[str, Any] = {"may_retry": lambda _dependency: False, "breaker": recovering}
     decision = decider(**outage).decide(Unavailable("refused"), make_run(), NOON)
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in < timedelta(seconds=POLICY.cap_s / 2)) == (False, True)
