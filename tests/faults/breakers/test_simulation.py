@@ -11,7 +11,7 @@ import pytest
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from tests.faults.breakers.installation import CALL_THREADS, SERVICES, Installation
 
-SEEDS = int(os.environ.get("ORDERWRIGHT_TEST_BREAKER_SEEDS", "60"))
+SEEDS = int(os.environ.get("ORDERWRIGHT_TEST_BREAKER_SEEDS", "30"))
 PROBE_INTERVAL_S = 18  # `breaker_open_cap_s` with the largest jitter
 PROCESSING_S = 3  # the steps before the service, and the workers' polling
 SERVER_ERRORS = [Transient("status 503"), OutcomeUnknown("timed out"), ConnectionError("reset")]

@@ -71,7 +71,7 @@ class MemoryBreakers:
 
     def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
         with self._lock:
-            merged = {name: self._health.get(name, new).merge(new) for name, new in observations.items()}
+            merged = {name: self._health.get(name, ServiceHealth()).merge(new) for name, new in observations.items()}
             self._health.update(merged)
             return merged
 

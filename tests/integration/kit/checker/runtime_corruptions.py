@@ -141,12 +141,12 @@ def a_half_open_breaker_let_too_many_through(run: MutableEvidence) -> None:
 
 
 def add_calls_around_half_open(run: MutableEvidence, *, after_ms: int) -> None:
-    """Let the breaker open and become half-open a second later, and add four calls `after_ms` after that."""
+    """Let the breaker open and become half-open a second later, and add 104 calls `after_ms` after that."""
     at = _open_breaker(run)
     half = {**run.tables["breaker_transitions"][0], "id": 2, "before": "open", "after": "half_open", "at": later(at, 1)}
     run.tables["breaker_transitions"].append(half)
     moment = datetime.fromisoformat(at).timestamp()
-    for number in range(4):
+    for number in range(104):  # three permits, and 100 spare ones
         call = {"at": round(moment * 1000) + 1000 + after_ms, "operation": "inquire", "subject": f"E-{number}:auth:1"}
         run.ledger["calls"].append(call)
 

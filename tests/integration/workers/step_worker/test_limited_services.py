@@ -90,7 +90,7 @@ def test_job_rejected_by_breaker_is_parked_without_using_an_attempt(shop: Postgr
     assert breakers.reports[0] == ("risk", "o1", None)
 
 
-def test_failures_while_breaker_is_not_closed_use_no_attempts(shop: PostgresPipeline) -> None:
+def test_only_the_first_failure_uses_an_attempt_while_the_breaker_is_not_closed(shop: PostgresPipeline) -> None:
     shop.place("o1")
     breakers = FakeBreakers("risk", grants=1)
     worker = shop.worker(sweep=NO_DELAY, breakers=breakers)
@@ -100,7 +100,7 @@ def test_failures_while_breaker_is_not_closed_use_no_attempts(shop: PostgresPipe
     while pending():
         breakers.grants = 1
         step_once(worker)
-    pending = loop_until(lambda: rows(shop, Step.RISK) == [("ready", 0, None)])
+    pending = loop_until(lambda: rows(shop, Step.RISK) == [("ready", 1, None)])
     while pending():
         step_once(worker)
     assert breakers.reports[0] == ("risk", "o1", error)
@@ -141,6 +141,7 @@ def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresPipeline)
 def test_retries_over_budget_use_no_attempts(shop: PostgresPipeline) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
+    shop.store.sql("UPDATE step_runs SET attempts = 1, failed_at = ARRAY[now()]")
     worker = shop.worker(retry_floor=2, retry_share=0.0, steps=frozenset({Step.RISK}))
     shop.world.faults[outside.AssessRisk] = [Transient("later")] * 6
     shop.wake(worker, *orders)
@@ -148,7 +149,7 @@ def test_retries_over_budget_use_no_attempts(shop: PostgresPipeline) -> None:
     while pending():
         step_once(worker)
     attempts = sorted(row.attempts for row in shop.store.runs() if row.last_error)
-    assert attempts == [0, 0, 0, 0, 1, 1]
+    assert attempts == [1, 1, 1, 1, 2, 2]
 
 
 @pytest.fixture
