@@ -144,10 +144,12 @@ WHERE h.expires_at <= clock_timestamp()
             AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())))
 
 -- name: requeue_orphans
--- A short random delay keeps the jobs of a crashed batch from being batched together again.
+-- A short random delay keeps the jobs of a crashed batch from being batched together again. A custom step may still
+-- be running on a worker that only lost its connection, so that worker gets time to reclaim the job.
 WITH lost AS (
     SELECT r.order_id, r.step, r.part, r.ordinal,
-        clock_timestamp() + make_interval(secs => random() * 0.25 * least(r.crashes + 1, 8)) AS due
+        clock_timestamp() + make_interval(secs => random() * 0.25 * least(r.crashes + 1, 8))
+        + CASE WHEN r.step IN ('custom', 'undo') THEN interval '10 s' ELSE interval '0' END AS due
     FROM step_runs r
     WHERE r.state = 'running' AND r.holder = ANY (%(holders)s)
     FOR UPDATE SKIP LOCKED

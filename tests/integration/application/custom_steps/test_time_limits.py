@@ -249,3 +249,18 @@ def test_a_shutdown_does_not_release_the_job_of_a_running_call(site):
     site.add_worker("second")
     site.deliver_another_order()
     assert site.erp.history == ["started"]
+
+
+def test_other_workers_leave_a_disconnected_worker_time_to_reclaim_a_running_call(site):
+    worker = site.start(site.erp.blocks, LONG, lease_s=600)
+    site.add_worker("second")
+    site.client.execute(CancelOrder("slow"))
+    site.sql("UPDATE holders SET expires_at = clock_timestamp() WHERE name = 'first'")
+    await_that(lambda: site.job().state == "ready")
+    assert site.job().due_at > site.store.now() + timedelta(seconds=1)
+    worker.lease.renew()
+    await_that(lambda: site.job().state == "running")
+    assert (site.job().attempts, site.job().crashes) == (1, 0)
+    site.erp.gate.set()
+    site.await_outcome("cancelled")
+    assert site.erp.history == ["started", "booked", "undone"]
