@@ -133,7 +133,11 @@ class EmbeddedPostgres:
     def _start_or_attach(self) -> ServerAddress:
         server = self._find_ready_server()
         if server is None:
-            server = self._start()
+            try:
+                server = self._start()
+            except Misconfigured:
+                self._layout.remove_runtime_directory()
+                raise
             self._become_owner()
         elif self._layout.owner() is None:
             self._become_owner()

@@ -108,6 +108,15 @@ def test_long_path_uses_a_short_private_socket_directory(tmp_path: Path) -> None
     assert not address.socket_directory.exists()
 
 
+def test_a_failed_start_leaves_no_temporary_socket_directory(
+    monkeypatch: pytest.MonkeyPatch, public_directory: Path, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(public_directory))
+    with pytest.raises(Misconfigured, match="did not start"):
+        EmbeddedPostgres(tmp_path / "Tea, Inc", durable=False, settings={"nonsense": "1"}).start()
+    assert list(public_directory.iterdir()) == []
+
+
 def test_server_files_are_accessible_only_to_their_owner(server: EmbeddedPostgres, tmp_path: Path) -> None:
     address = server.start()
     directory = tmp_path / "server"
