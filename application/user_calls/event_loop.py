@@ -38,10 +38,10 @@ def run_coroutine(coroutine: Coroutine[Any, Any, object]) -> object:
         if not call.outcome.done():  # also if a signal interrupted the wait
             loop.call_soon_threadsafe(call.cancel)
     error = call.outcome.exception()
-    if cancellation.done():
+    if error is not None or cancellation.done():  # the coroutine's own timeout also leaves its threads running
         wait(call.thread_work.copy())
-        if isinstance(error, asyncio.CancelledError):
-            raise OutcomeUnknown("the worker cancelled the call") from error
+    if cancellation.done() and isinstance(error, asyncio.CancelledError):
+        raise OutcomeUnknown("the worker cancelled the call") from error
     return call.outcome.result()
 
 

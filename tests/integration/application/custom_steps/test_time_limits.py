@@ -45,6 +45,9 @@ class Erp:
     async def uses_a_thread(self, order, key):
         return await asyncio.to_thread(self.blocks, order, key)
 
+    async def leaves_a_thread(self, order, key):
+        return await asyncio.wait_for(asyncio.to_thread(self.blocks, order, key), 0.2)
+
     async def delays_its_cancellation(self, order, key):
         booking = asyncio.create_task(self.awaits(order, key))
         try:
@@ -144,7 +147,7 @@ def test_a_coroutine_is_cancelled_at_its_limit_before_the_next_attempt(site):
     assert "no response from step:erp within" in site.store.dead_letters()[0].reason
 
 
-@pytest.mark.parametrize("form", ["blocks", "uses_a_thread", "delays_its_cancellation"])
+@pytest.mark.parametrize("form", ["blocks", "uses_a_thread", "leaves_a_thread", "delays_its_cancellation"])
 def test_no_worker_repeats_or_undoes_a_run_that_is_still_going(site, form):
     await_abandonment(site.start(getattr(site.erp, form), SHORT))
     site.add_worker("second")
