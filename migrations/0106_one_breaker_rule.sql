@@ -9,10 +9,10 @@ ALTER TABLE breakers
     ADD COLUMN spare_permits integer NOT NULL DEFAULT 0;
 
 ALTER TABLE service_health
-    ADD COLUMN needed_retry boolean NOT NULL DEFAULT false,
+    ADD COLUMN retried_at timestamptz,
     ADD COLUMN streak bigint NOT NULL DEFAULT 0;
 
-COMMENT ON COLUMN service_health.needed_retry IS 'whether any job has succeeded after a failure';
+COMMENT ON COLUMN service_health.retried_at IS 'when the latest successful retry began';
 COMMENT ON COLUMN service_health.streak IS 'the jobs that have succeeded at their first attempt since then';
 
 CREATE OR REPLACE FUNCTION job_has_failed(failed_at timestamptz[], last_error text)

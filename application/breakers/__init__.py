@@ -1,6 +1,6 @@
 """Circuit breakers and rate limits. Each external service has one breaker, which all workers share.
 
-The rule: a failed call counts against the service, unless the service has worked for other jobs since this job first
+The rule: a failed call counts against the service, unless the service has worked reliably since this job first
 failed. It then counts against the job. Too many failures of the service open the breaker, and too many failures of a
 job make it a dead letter. An open breaker probes with jobs that have not failed yet, and one success ends the outage.
 
@@ -18,8 +18,9 @@ Invariants:
 - A breaker is one database row, which workers cache and update with optimistic locking. A call through a closed breaker
   needs no query.
 - A job that waits for a breaker (is *parked*) uses no attempt.
-- Failing orders cannot hide a good one. The newest job is the first probe. Until the breaker closes, a job that fails for
-  the first time only passes its turn to the next job. At most 100 jobs do so, which limits the cost of a real outage.
+- A new job never waits behind jobs that have failed. Probes take both the newest and the oldest jobs. To reach those in
+  between, a job that fails for the first time only passes its turn to the next. At most 100 jobs do so before the
+  breaker closes, which limits the cost of a real outage.
 
 Reading order: `service_health` for the rule, `model`, `state_machine`, `local_state` for when a breaker opens, and
 `shared_breakers`.

@@ -37,6 +37,8 @@ class Limits:
     open_growth: float = 1.6
     permits: int = 3
     spare_permits: int = 100
+    replaying_services: frozenset[str] = frozenset()
+    """Services that replay a server error on each retry. They get no spare permits, which would cause dead letters."""
     permit_s: float = 15.0
     slow_services: Mapping[str, float] = field(default_factory=dict)
     """Timeouts of services that are slow even when healthy. They replace `slow_s` and `permit_s`."""

@@ -8,7 +8,7 @@ without overlap:
 3. The job fails again.
 
 A service that fails at random produces that sequence too, but its retries succeed, unlike those of a failing order.
-After a successful retry, a service therefore counts as working only when several jobs have succeeded without one.
+For a while after a successful retry, step 2 therefore needs several jobs in a row that succeed without one.
 
 Workers share what they observe through the database, so it survives a restart.
 """
@@ -16,11 +16,12 @@ Workers share what they observe through the database, so it survives a restart.
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from orderwright.domain.errors import StoreUnavailable
 
 SYNC_INTERVAL_S = 1.0
+UNRELIABLE_FOR = timedelta(minutes=15)
 RELIABLE_STREAK = 8  # a service that fails two calls in three reaches this once in 6,561 jobs
 
 
@@ -28,17 +29,19 @@ RELIABLE_STREAK = 8  # a service that fails two calls in three reaches this once
 class ServiceHealth:
     """When a service's latest successful call began, and when the first call after that time failed.
 
-    `needed_retry` is whether any job has succeeded after a failure. `streak` counts the successes since the last such job.
+    `retried_at` is when the latest successful retry began, and `streak` counts the successes since then.
     """
 
     succeeded_at: datetime | None = None
     failing_since: datetime | None = None
-    needed_retry: bool = False
+    retried_at: datetime | None = None
     streak: int = 0
 
     def has_worked_since(self, moment: datetime) -> bool:
-        is_reliable = not self.needed_retry or self.streak >= RELIABLE_STREAK
-        return is_reliable and self.succeeded_at is not None and self.succeeded_at > moment
+        if self.succeeded_at is None or self.succeeded_at <= moment:
+            return False
+        has_recent_retry = self.retried_at is not None and self.succeeded_at - self.retried_at < UNRELIABLE_FOR
+        return not has_recent_retry or self.streak >= RELIABLE_STREAK
 
     def merge(self, other: "ServiceHealth") -> "ServiceHealth":
         """Add a later observation."""
@@ -48,8 +51,8 @@ class ServiceHealth:
         return ServiceHealth(
             succeeded_at=succeeded_at,
             failing_since=failing_since,
-            needed_retry=self.needed_retry or other.needed_retry,
-            streak=other.streak if other.needed_retry else self.streak + other.streak,
+            retried_at=other.retried_at or self.retried_at,
+            streak=other.streak if other.retried_at else self.streak + other.streak,
         )
 
 

@@ -206,7 +206,7 @@ class SharedBreakers:
         if failed:
             observed = ServiceHealth(failing_since=self._now())
         elif job.failing_since:
-            observed = ServiceHealth(succeeded_at=earliest_start, needed_retry=True)
+            observed = ServiceHealth(succeeded_at=earliest_start, retried_at=earliest_start)
         else:
             observed = ServiceHealth(succeeded_at=earliest_start, streak=1)
         self._health.record(dependency, observed)

@@ -74,9 +74,8 @@ def _trip(breaker: Breaker, event: model.Trip, now: datetime, limits: Limits) ->
         return breaker, ()
     updated = replace(breaker, failure_rate=event.failure_rate)
     if breaker.state is State.CLOSED:
-        updated = replace(
-            updated, troubled_since=now, normal_rate=event.normal_rate, spare_permits=limits.spare_permits
-        )
+        spare = 0 if breaker.dependency in limits.replaying_services else limits.spare_permits
+        updated = replace(updated, troubled_since=now, normal_rate=event.normal_rate, spare_permits=spare)
     return _open(updated, event.why, event.jitter, now, limits)
 
 

@@ -296,7 +296,7 @@ class JobQueue(LeaseOwnerRegistry, Protocol):
         """Claim due jobs, oldest first, even after a recent wake-up. With `untried`, skip jobs that have failed."""
 
     def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
-        """Claim due jobs that have not failed, newest first."""
+        """Claim the newest due jobs that have not failed, and then those that began to fail last."""
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         """Claim one suspected poison job, whose last two owners both crashed. Other claim methods skip such jobs."""

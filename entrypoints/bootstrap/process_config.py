@@ -96,6 +96,7 @@ def breaker_limits(settings: Settings) -> Limits:
         open_s=settings.breaker_open_s,
         open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),
         permits=settings.breaker_probes,
+        replaying_services=frozenset({"payment"} if providers.payment_features(settings).replays_errors else ()),
         permit_s=(providers.payment_features(settings).max_calls + 1) * settings.call_deadline_s,
         slow_services={name: limit.timeout_s for name, limit in _service_limits(settings).items()},
         release_factor=settings.breaker_release_factor,

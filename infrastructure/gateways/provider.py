@@ -77,6 +77,7 @@ class PaymentFeatures(Struct, frozen=True, kw_only=True):
     - `has_gateway`: whether Orderwright can charge and refund at all.
     - `max_calls`: the most calls that one operation makes, including its status lookup.
     - `key_window_s`: how long the provider remembers an idempotency key.
+    - `replays_errors`: whether the provider answers a retry with the key's earlier server error.
     - `reports_state`: whether the adapter can report a payment's state, whatever `sync_payments` says.
     - `lists_events`: whether workers poll `WebhookReader.list_events` for events whose webhooks never arrived.
     - `amount_steps`: returns the smallest increment of each currency for which it exceeds one minor unit.
@@ -88,6 +89,7 @@ class PaymentFeatures(Struct, frozen=True, kw_only=True):
     has_gateway: bool = True
     max_calls: int = 2
     key_window_s: float = inf
+    replays_errors: bool = False
     reports_state: bool = False
     lists_events: bool = False
     amount_steps: Callable[[], tuple[tuple[str, int], ...]] = tuple

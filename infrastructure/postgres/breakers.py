@@ -62,7 +62,7 @@ class PostgresBreakers:
 
     def merge_health(self, observations: Mapping[str, ServiceHealth]) -> Mapping[str, ServiceHealth]:
         rows = [
-            (name, health.succeeded_at, health.failing_since, health.needed_retry, health.streak)
+            (name, health.succeeded_at, health.failing_since, health.retried_at, health.streak)
             for name, health in observations.items()
         ]
         with self._database.connection() as connection:
@@ -70,10 +70,8 @@ class PostgresBreakers:
                 _SQL["merge_health"], column_arrays(rows, "dependencies", "successes", "failures", "retries", "streaks")
             )
             return {
-                name: ServiceHealth(
-                    succeeded_at=success, failing_since=failure, needed_retry=needed_retry, streak=streak
-                )
-                for name, success, failure, needed_retry, streak in merged
+                name: ServiceHealth(succeeded_at=success, failing_since=failure, retried_at=retried_at, streak=streak)
+                for name, success, failure, retried_at, streak in merged
             }
 
     def outages(self, began_before: datetime) -> Mapping[str, Outage]:

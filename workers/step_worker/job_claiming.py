@@ -9,7 +9,7 @@ jobs stay in the database, and workers get a new notification later.
 
 When the worker has too many jobs in progress for one external service, it claims no more jobs for that service. If a
 rate limit or circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
-Until a breaker has closed, jobs that have not failed go before retries, and the newest of them are its probes.
+Until a breaker has closed, jobs that have not failed go before retries. Half of its probes are the newest jobs.
 
 The worker runs each job that is suspected of having crashed a worker alone. If the job crashes the worker again, no
 other job is interrupted.
@@ -244,7 +244,7 @@ class Claims:
             if self._poison_jobs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
-            claimed = self._claim_untried(dependency, granted, steps)
+            claimed = self._claim_promising(dependency, granted, steps)
             claimed += self._claim_round_robin(dependency, granted - claimed, steps)
             if granted and not claimed:
                 claimed = self._poison_jobs.probe(steps)
@@ -252,14 +252,18 @@ class Claims:
             interval_s = IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
             self._next_grant_at[dependency] = now + interval_s
 
-    def _claim_untried(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
-        """Give a breaker's grants to jobs that have not failed, so that they do not wait behind failing orders."""
+    def _claim_promising(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+        """Give a breaker's grants to the jobs that are most likely to succeed, ahead of failing orders."""
         state = self._deps.breakers.cached(dependency).state
         if not granted or state is State.CLOSED:
             return 0
-        if state is State.RECOVERING:
-            return self._claim_round_robin(dependency, granted, steps, untried=True)
-        return self._claim_and_track(lambda: self._deps.store.claim_probes(granted, steps, self._deps.lease.current))
+        claimed = 0
+        if state is State.HALF_OPEN:
+            half = int(granted / 2 + self._deps.random())  # rounded at random, because there may be only one permit
+            claimed = self._claim_and_track(
+                lambda: self._deps.store.claim_probes(half, steps, self._deps.lease.current)
+            )
+        return claimed + self._claim_round_robin(dependency, granted - claimed, steps, untried=True)
 
     def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step], *, untried: bool = False) -> int:
         """Distribute grants round-robin over the steps that have due jobs.

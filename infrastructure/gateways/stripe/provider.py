@@ -116,6 +116,7 @@ STRIPE: ProviderDescription = ProviderDescription(
     payments=PaymentFeatures(
         max_calls=10,  # five for an operation and five for its status lookup
         key_window_s=86_400.0,  # /api/idempotent_requests
+        replays_errors=True,
         reports_state=True,
         lists_events=True,
         amount_steps=_amount_steps,

@@ -78,9 +78,9 @@ FROM (
 
 -- name: merge_health
 -- Follows `ServiceHealth.merge`. A success in the future is dropped, because the clock has been set back.
-INSERT INTO service_health AS h (dependency, succeeded_at, failing_since, needed_retry, streak)
+INSERT INTO service_health AS h (dependency, succeeded_at, failing_since, retried_at, streak)
 SELECT * FROM unnest(
-    %(dependencies)s::text[], %(successes)s::timestamptz[], %(failures)s::timestamptz[], %(retries)s::boolean[],
+    %(dependencies)s::text[], %(successes)s::timestamptz[], %(failures)s::timestamptz[], %(retries)s::timestamptz[],
     %(streaks)s::bigint[])
 ORDER BY 1
 ON CONFLICT (dependency) DO UPDATE
@@ -90,9 +90,9 @@ SET (succeeded_at, failing_since) = (
     FROM (
         SELECT max(t) AS at FROM unnest(ARRAY[h.succeeded_at, excluded.succeeded_at]) AS t WHERE t <= clock_timestamp()
     ) AS s),
-    needed_retry = h.needed_retry OR excluded.needed_retry,
-    streak = excluded.streak + CASE WHEN excluded.needed_retry THEN 0 ELSE h.streak END
-RETURNING h.dependency, h.succeeded_at, h.failing_since, h.needed_retry, h.streak
+    retried_at = coalesce(excluded.retried_at, h.retried_at),
+    streak = excluded.streak + CASE WHEN excluded.retried_at IS NULL THEN h.streak ELSE 0 END
+RETURNING h.dependency, h.succeeded_at, h.failing_since, h.retried_at, h.streak
 
 -- name: failing_services
 SELECT h.dependency, h.failing_since FROM service_health h WHERE h.failing_since < %(before)s

@@ -37,8 +37,7 @@ WITH due AS (
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
       AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
-      AND NOT job_has_failed(r.failed_at, r.last_error)
-    ORDER BY r.due_at DESC
+    ORDER BY job_has_failed(r.failed_at, r.last_error), coalesce(r.failed_at[1], r.due_at) DESC
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
 )

@@ -122,3 +122,46 @@ def test_an_open_breaker_suspends_the_limits_that_a_shop_has_set(settings):
     shop.run(900)
     shop.world.failure_rate = 0.15
     shop.longest_wait(orders)
+
+
+def test_a_good_order_that_fails_once_stays_ahead_of_failing_orders():
+    shop = Installation("adapter", Random(1))
+    shop.submit(["bad"] * 60, every_s=0)
+    shop.run(120)
+    shop.world.error = Transient("status 503")
+    shop.world.failure_rate = 1.0
+    [order] = shop.submit(["good"], every_s=0)
+    shop.run(60, until=lambda: shop.world.calls_by_order[order] and shop.state() == "open")
+    shop.world.failure_rate = 0.0
+    assert shop.longest_wait([order]) <= 2 * PROBE_INTERVAL_S + PROCESSING_S
+
+
+@pytest.mark.parametrize("place", [0, 40])
+def test_the_first_and_the_last_order_of_a_batch_do_not_wait_for_its_slow_failures(place):
+    shop = Installation("custom step", Random(1))
+    shop.world.latency_s = 10
+    shop.submit(["bad"] * 12, every_s=0)
+    shop.run(120)
+    shop.run(60, until=lambda: shop.state() == "half_open")
+    shop.run(60, until=lambda: shop.state() == "open")
+    orders = shop.submit(["bad"] * place + ["good"] + ["bad"] * (40 - place), every_s=0.1)
+    assert shop.longest_wait(orders) <= PROBE_INTERVAL_S + shop.world.latency_s + PROCESSING_S
+
+
+def test_an_old_successful_retry_does_not_protect_failing_orders():
+    shop = Installation("adapter", Random(1))
+    shop.world.error = Transient("status 503")
+    shop.world.failure_rate = 1.0
+    shop.submit(["good"], every_s=5)
+    shop.world.failure_rate = 0.0
+    shop.submit(["bad"] * 12, every_s=80)
+    shop.submit(["good"], every_s=400)
+    assert (len(shop.dead()), shop.state()) == (12, "closed")
+
+
+def test_an_outage_of_stripe_reaches_few_payments():
+    shop = Installation("built-in", Random(1), payment_service="stripe", stripe_secret_key="sk_test_example")
+    shop.world.error = OutcomeUnknown("status 500")
+    shop.world.failure_rate = 1.0
+    shop.submit(["good"] * 100, every_s=0.5)
+    assert len(shop.world.calls_by_order) <= 30

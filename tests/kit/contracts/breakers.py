@@ -78,9 +78,9 @@ class BreakerStoreContract:
         assert merge(succeeded_at=1, failing_since=5) == health(succeeded_at=6)
 
     def test_a_successful_retry_restarts_the_streak_of_successes(self, breaker_store: BreakerStore) -> None:
-        observations = [ServiceHealth(streak=5), ServiceHealth(needed_retry=True, streak=1), ServiceHealth(streak=2)]
+        observations = [ServiceHealth(streak=5), ServiceHealth(retried_at=AT, streak=1), ServiceHealth(streak=2)]
         merged = [breaker_store.merge_health({"carrier": observed})["carrier"] for observed in observations]
-        assert [(health.needed_retry, health.streak) for health in merged] == [(False, 5), (True, 1), (True, 3)]
+        assert [(health.retried_at, health.streak) for health in merged] == [(None, 5), (AT, 1), (AT, 3)]
 
     def test_store_is_initially_empty(self, breaker_store: BreakerStore) -> None:
         now, breakers = breaker_store.read()

@@ -85,13 +85,13 @@ class PoisonJobContract(WorkerFixtures):
             enqueue(store, run_key(order_id))
             advance(HOUR)
         settle(store, claim(store, run_key("failed"), holder), "ready")
+        advance(HOUR)
         unreachable = claim(store, run_key("unreachable"), holder)
         settle(store, unreachable, "ready", keep_attempt=False, error="Unavailable: refused")
         settle(store, claim(store, run_key("o3"), holder), "ready", keep_attempt=False, parked_on="carrier")
         assert [run.key.order_id for run in store.claim_probes(1, [Step.LABEL], holder)] == ["o3"]
         assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder, untried=True)} == {"o1", "o2"}
-        assert list(store.claim_probes(9, [Step.LABEL], holder)) == []
-        assert len(store.claim_oldest(9, [Step.LABEL], holder)) == 2
+        assert [run.key.order_id for run in store.claim_probes(1, [Step.LABEL], holder)] == ["unreachable"]
 
 
 def crash(store: Store, advance: Advance, key: JobKey, *, times: int) -> None:

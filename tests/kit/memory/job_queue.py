@@ -47,7 +47,9 @@ class MemoryJobQueue:
 
     def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
-            rows = sorted(self._work.untried(steps), key=lambda row: row.due_at, reverse=True)
+            untried = set(self._work.untried(steps))
+            rows = self._work.due(self._work.rows(), steps)
+            rows.sort(key=lambda row: (row in untried, self._work.failing_since(row) or row.due_at), reverse=True)
             return self._claim(rows[:limit], holder)
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:

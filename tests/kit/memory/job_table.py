@@ -70,6 +70,9 @@ class JobTable:
         """Return the ready, due rows of these steps, excluding suspected poison runs."""
         return [row for row in self._ready(rows, steps) if row.crashes < POISON_CRASH_THRESHOLD]
 
+    def failing_since(self, row: JobRow) -> datetime | None:
+        return next(iter(self._failure_times.get(row.key, ())), None)
+
     def untried(self, steps: Sequence[Step]) -> list[JobRow]:
         """Return the due rows of these steps that have not failed."""
         rows = [row for row in self.due(self.rows(), steps) if row.key not in self._failure_times]
@@ -90,7 +93,7 @@ class JobTable:
     def claim(self, rows: Iterable[JobRow], holder: LeaseOwner) -> list[Job]:
         runs = []
         for row in rows:
-            failing_since = next(iter(self._failure_times.get(row.key, ())), None)
+            failing_since = self.failing_since(row)
             run = Job(row.key, row.attempts + 1, self._next_epoch(), row.crashes, failing_since, row.dependency)
             self._record_first_attempt(row.key)
             self._set_crashed_owner(row.key, None)
