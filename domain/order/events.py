@@ -80,11 +80,15 @@ class Fee(Struct, frozen=True, kw_only=True, gc=False):
     amount: int
 
 
-class SettledElsewhere(Struct, frozen=True, kw_only=True, gc=False):
-    """A part of the total paid outside the payment gateway: by marketplace, invoice, gift card or cash on delivery."""
+class SettledElsewhere(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """A part of the total paid outside the payment gateway: by marketplace, invoice, gift card or cash on delivery.
+
+    With `paid_later`, the customer had only promised this part when it was recorded, as with an invoice.
+    """
 
     by: str
     amount: int
+    paid_later: bool = False
 
 
 class Assignment(Struct, frozen=True, kw_only=True, gc=False):
@@ -119,6 +123,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
     `cash_on_delivery` is the part of `settled` that the customer pays on receiving the goods. In a free replacement, it
     is copied from the original order if the replaced parcel was not delivered, and so may not have been paid for.
+    With `wait_for_payment`, the order ships only after staff have recorded the parts that are `paid_later`.
 
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
     for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
@@ -128,7 +133,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     its number. Its components are in `lines`, numbered after the last submitted line.
     """
 
-    SCHEMA = 8
+    SCHEMA = 9
 
     order_id: str
     customer: str
@@ -162,6 +167,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     included_shipping_tax: int = 0
     tax_in_total: int | None = None
     cash_on_delivery: int = 0
+    wait_for_payment: bool = False
 
     def ordered_lines(self) -> tuple[OrderLine, ...]:
         """Return the lines as the customer ordered them: with bundles instead of their components."""

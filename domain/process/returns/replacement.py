@@ -82,6 +82,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         fees=(),
         settled=(),
         cash_on_delivery=0 if was_delivered else original.cash_on_delivery,
+        wait_for_payment=False,
         payment_token="",
         content_hash="0" * 64,  # matches no submission
         placed_at=settled.at,

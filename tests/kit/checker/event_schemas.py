@@ -624,6 +624,10 @@ SHAPES_7: dict[str, dict[str, Any]] = {
     }
 }
 SHAPES_8: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_7["OrderPlaced"], "cash_on_delivery?": "count"}}
+_SETTLED_PART = {"by": "nonblank", "amount": "count", "paid_later?": "flag"}
+SHAPES_9: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {**SHAPES_8["OrderPlaced"], "settled?": [_SETTLED_PART], "wait_for_payment?": "flag"}
+}
 SHAPES_2["ShopRefundRecorded"] = {**SHAPES["ShopRefundRecorded"], "total_tax?": "amount"}
 SHAPES_2["StockBackordered"] = {
     **SHAPES["StockBackordered"],
@@ -638,7 +642,9 @@ SHAPES_2["ReturnSettled"] = {**SHAPES["ReturnSettled"], "exchanged_for": [{**UNI
 SHAPES_2["Undelivered"] = {**SHAPES["Undelivered"], "is_tracked": "flag"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_2["PaymentSynced"] = {**SHAPES["PaymentSynced"], "unverified?": "flag"}
-SHAPES_BY_VERSION = dict(enumerate((SHAPES, SHAPES_2, SHAPES_3, SHAPES_4, SHAPES_5, SHAPES_6, SHAPES_7, SHAPES_8), 1))
+SHAPES_BY_VERSION = dict(
+    enumerate((SHAPES, SHAPES_2, SHAPES_3, SHAPES_4, SHAPES_5, SHAPES_6, SHAPES_7, SHAPES_8, SHAPES_9), 1)
+)
 META = {
     "command_id": "nonblank",
     "causation_id": "text",
