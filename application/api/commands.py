@@ -14,7 +14,7 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.commands.validation import Lines
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.public_model import PublicStruct

@@ -27,6 +27,7 @@ from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.orders.emails import OrderEmail, ResendEmail, order_emails
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.payments import commands as payment_commands
+from orderwright.application.payments import refund_commands
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections import order_stages
 from orderwright.application.projections.query_interface import OrderFilter
@@ -130,9 +131,9 @@ COMMANDS = (
     command_operation(ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
     command_operation(FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
     command_operation(DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
-    command_operation(payment_commands.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
-    command_operation(payment_commands.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
-    command_operation(payment_commands.RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
+    command_operation(refund_commands.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
+    command_operation(refund_commands.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
+    command_operation(refund_commands.RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
     command_operation(payment_commands.ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
     command_operation(payment_commands.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
     command_operation(SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),

@@ -110,3 +110,7 @@ def of_release(change: Transition) -> Effect:
 
 def money_or_none(view: OrderView, amount: int) -> Money | None:
     return view.money(amount) if amount > 0 else None
+
+
+def total_of(amounts: Sequence[Money]) -> Money | None:
+    return sum(amounts[1:], amounts[0]) if amounts else None

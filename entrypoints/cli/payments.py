@@ -37,7 +37,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
     from orderwright.application.amounts import parse_decimal_or_minor_units
-    from orderwright.application.payments.commands import RefundOrder
+    from orderwright.application.payments.refund_commands import RefundOrder
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
@@ -61,7 +61,7 @@ def withdraw(
     note: Note = "",
 ) -> int:
     """Cancel the part of a refund that the payment gateway has not paid to the customer."""
-    from orderwright.application.payments.commands import WithdrawRefund
+    from orderwright.application.payments.refund_commands import WithdrawRefund
 
     return execute(cli, WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note)))
 
@@ -78,7 +78,7 @@ def refund_failed(
 
     The customer is still owed the money, so the refund moves to the dead-letter queue.
     """
-    from orderwright.application.payments.commands import RecordRefundBounced
+    from orderwright.application.payments.refund_commands import RecordRefundBounced
 
     return execute(cli, RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code")))
 

@@ -13,7 +13,7 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, public_result
 from orderwright.application.commands.validation import Lines, one_of
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason

@@ -11,7 +11,7 @@ from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.returns.commands import CreateReturn, ReceiveReturn
 from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel

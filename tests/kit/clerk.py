@@ -9,7 +9,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import WithdrawRefund
+from orderwright.application.payments.refund_commands import WithdrawRefund
 from orderwright.application.shops.accept_lines import AcceptShopLines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

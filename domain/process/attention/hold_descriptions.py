@@ -20,15 +20,9 @@ from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.amount_due import amount_due, due_before_shipping
 from orderwright.domain.process.payments.attention import is_unverified
-from orderwright.domain.process.payments.balance import (
-    balance,
-    funding,
-    gateway_account,
-    refundable_for_shipped,
-    to_charge,
-    to_refund,
-)
+from orderwright.domain.process.payments.balance import balance, funding, gateway_account, to_charge, to_refund
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
+from orderwright.domain.process.payments.refund_limits import refundable_for_shipped
 from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.returns import compensation_advice, found_parcels

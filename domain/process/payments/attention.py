@@ -13,15 +13,10 @@ from orderwright.domain.payment import failed_refunds
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import fraud_alerts
-from orderwright.domain.process.payments.balance import (
-    balance,
-    deducted_from_cancellations,
-    gateway_account,
-    outside_account,
-    refund_limit,
-    refundable_for_shipped,
-)
-from orderwright.domain.process.payments.money_owed import wait_for_payment
+from orderwright.domain.process.payments.balance import balance, gateway_account, outside_account
+from orderwright.domain.process.payments.earlier_refunds import deducted_from_cancellations
+from orderwright.domain.process.payments.refund_attention import wait_for_payment
+from orderwright.domain.process.payments.refund_limits import refund_limit, refundable_for_shipped
 from orderwright.domain.process.payments.repeated_refunds import is_cancelled_price
 from orderwright.domain.text import Text
 

@@ -9,7 +9,7 @@ from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import uncollected_cash
-from orderwright.domain.process.payments.money_owed import wait_for_payment
+from orderwright.domain.process.payments.refund_attention import wait_for_payment
 from orderwright.domain.process.returns import (
     compensation_advice,
     eligibility,

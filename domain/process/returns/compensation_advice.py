@@ -17,7 +17,7 @@ from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.money_owed import wait_for_payment
+from orderwright.domain.process.payments.refund_attention import wait_for_payment
 from orderwright.domain.process.payments.refunds import refundable_units, refunded_units
 from orderwright.domain.process.returns import (
     earlier_refunds,

@@ -8,7 +8,7 @@ from collections import Counter
 
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.balance import refunded_at_provider, refunded_by_amount
+from orderwright.domain.process.payments.earlier_refunds import refunded_at_provider, refunded_by_amount
 from orderwright.domain.process.payments.refunds import refunded_units
 from orderwright.domain.values import by_line
 

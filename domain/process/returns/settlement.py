@@ -18,7 +18,8 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import lost_refunds, refunds, uncollected_cash
-from orderwright.domain.process.payments.balance import balance, refunded_at_provider, refunded_by_amount
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.earlier_refunds import refunded_at_provider, refunded_by_amount
 from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import (

@@ -12,7 +12,7 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.events import MoneyOwedSettled
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.balance import refundable_for_shipped
+from orderwright.domain.process.payments.refund_limits import refundable_for_shipped
 from orderwright.domain.process.payments.refunds import price
 from orderwright.domain.process.returns import order_charges
 from orderwright.domain.process.returns.eligibility import units_of

@@ -14,7 +14,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item
 from orderwright.domain.process.payments.amount_due import due_before_shipping
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.refund_limits import refund_limit
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship

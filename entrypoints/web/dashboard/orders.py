@@ -24,7 +24,8 @@ from orderwright.application.orders.emails import order_emails
 from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.application.orders.order_edits import edit_summaries, line_changes, second_payments
 from orderwright.application.orders.order_status import describe_outcome
-from orderwright.application.payments.commands import Collection, CollectPayment, RefundOrder
+from orderwright.application.payments.commands import Collection, CollectPayment
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
@@ -45,7 +46,7 @@ from orderwright.domain.process.attention.hold_descriptions import hold_label
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import due_before_shipping
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.refund_limits import refund_limit
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_shipping, refundable_units
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.values import Address, by_line

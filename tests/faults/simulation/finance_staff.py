@@ -3,7 +3,8 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.payments.commands import CollectPayment, RecordRefundBounced, RefundOrder, WithdrawRefund
+from orderwright.application.payments.commands import CollectPayment
+from orderwright.application.payments.refund_commands import RecordRefundBounced, RefundOrder, WithdrawRefund
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World

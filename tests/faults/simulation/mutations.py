@@ -14,7 +14,7 @@ from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import balance, capture_amounts
+from orderwright.domain.process.payments import capture_amounts, refund_limits
 from orderwright.domain.process.stock import parcel_contents, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
@@ -138,7 +138,11 @@ MUTATIONS: Mapping[str, Mutation] = {
     "pending refund does not reduce the refundable amount": Mutation(
         (  # both the payment and the order's balance limit a refund
             (Payment, "refundable", lambda _: lambda payment, parcel: payment.refund_sources()[parcel].amount),
-            (balance, "_refundable", lambda _: lambda view, _gateway: most_refundable(view.payment, "")),
+            (
+                refund_limits,
+                "refundable_at_provider",
+                lambda _: lambda view, _gateway: most_refundable(view.payment, ""),
+            ),
         ),
         frozenset({"refund"}),
     ),

@@ -13,7 +13,7 @@ from orderwright.domain.order import HoldReason, Service, SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.refund_limits import refund_limit
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.features.recovery.dead_letters import confirm
 from tests.kit.orders import CUPS, POT, eur

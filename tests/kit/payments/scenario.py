@@ -18,7 +18,8 @@ from msgspec import structs
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, RefundOrder
+from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.commands import RecordDelivery, ResolveCancelledReplacement, ResolveParcel, SettleReturn, ShipParcel
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused

@@ -9,7 +9,7 @@ from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
 from orderwright.application.orders.commands import CancelOrder
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy

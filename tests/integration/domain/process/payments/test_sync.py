@@ -11,18 +11,15 @@ import msgspec
 import pytest
 
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.payments.commands import (
-    ChangePaymentToken,
-    CollectPayment,
-    RefundOrder,
-    SyncPayment,
-)
+from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, SyncPayment
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
-from orderwright.domain.process.payments.balance import balance, gateway_account, refund_limit
+from orderwright.domain.process.payments.balance import balance, gateway_account
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.payments.refund_limits import refund_limit
 from tests.kit.orders import CUPS, POT, eur
 from tests.kit.servers.stripe import MULTICAPTURE
 from tests.kit.shop.stripe_order import AUTOMATIC, CUPS_AND_SHIPPING, TOTAL, OneOrder, cancel, capture, refund

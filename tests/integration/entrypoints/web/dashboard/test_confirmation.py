@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.postgres.projections import catch_up

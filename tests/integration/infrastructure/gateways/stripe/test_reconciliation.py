@@ -6,7 +6,8 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.orders.commands import CancelOrder
-from orderwright.application.payments.commands import RefundOrder, SyncPayment
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.reconcile.payments import ExportReconciler
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.domain.errors import CommandRefused

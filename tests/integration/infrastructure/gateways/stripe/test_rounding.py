@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.application.intake.accept import Intake
-from orderwright.application.payments.commands import RefundOrder
+from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from tests.kit.intake_fakes import order
 from tests.kit.shop.pipeline import drive

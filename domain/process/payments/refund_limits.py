@@ -1,0 +1,41 @@
+"""Calculate the most that staff can refund, in minor units."""
+
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import capture_amounts as values
+from orderwright.domain.process.payments import uncollected_cash
+from orderwright.domain.process.payments.balance import (
+    automatic_refund,
+    gateway_account,
+    outside_account,
+    paid_for_pending_edit,
+    refundable_at_provider,
+    surplus_funds,
+    to_charge,
+)
+
+
+def refund_limit(view: OrderView) -> int:
+    """Return the most that staff can refund at the gateway: all that the shop holds, unless a payment relies on it."""
+    if view.payment.declined:  # the customer is asked only for the rest
+        return refundable_for_shipped(view)
+    return max(0, refundable_at_provider(view, gateway_account(view)) - paid_for_pending_edit(view))
+
+
+def refundable_for_shipped(view: OrderView) -> int:
+    """Return the part of `refund_limit` that neither pays for unshipped goods nor is about to be refunded."""
+    payment = view.payment
+    gateway = gateway_account(view)
+    value = values.value_not_cancelled(view).amount
+    in_advance = value - values.value_paid(view).amount - to_charge(view, value)
+    # A refund at the provider takes the unused part of a prepayment first.
+    at_provider = min(payment.prepaid_remainder(), payment.refunded_externally_on(payment.reference or ""))
+    in_advance -= min(at_provider, max(0, -surplus_funds(view, gateway, value)))
+    early = [refund for refund in payment.refunds.values() if refund.precedes_captures and refund.is_by_amount()]
+    in_advance -= sum(refund.reduction() for refund in early)  # such a refund was not for the shipped goods
+    reserved = max(0, in_advance) + max(automatic_refund(view, gateway, value), paid_for_pending_edit(view))
+    return max(0, refundable_at_provider(view, gateway) - reserved)
+
+
+def refundable_outside(view: OrderView) -> int:
+    """Return the outside money that has paid for shipped goods and is not yet approved for a refund."""
+    return uncollected_cash.paid_for_shipped(view) - outside_account(view).approved
