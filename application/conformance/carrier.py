@@ -97,6 +97,8 @@ def _check_refund(runner: CheckRunner) -> None:
 
 def _check_tracking(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
+    if not runner.hands_over:
+        _track_unscanned(runner, tracking)  # fails only for a result of the wrong type
     _hand_over(runner, tracking)
     check_shipment_status(runner.expect(outside.TrackParcel(tracking=tracking), outside.ParcelStatus))
 
@@ -120,13 +122,19 @@ def _check_refund_after_handover(runner: CheckRunner) -> None:
 
 
 def _check_unknown_parcel(runner: CheckRunner) -> None:
+    status = _track_unscanned(runner, runner.new_order_id())
+    if status is not None:
+        raise CheckFailed("an error, because the tracking number does not exist", status)
+
+
+def _track_unscanned(runner: CheckRunner, tracking: str) -> outside.Answer | None:
+    """Return None if the carrier reports an error, because it need not know a parcel before its first scan."""
     try:
-        status = runner.service.call(outside.TrackParcel(tracking=runner.new_order_id()), inquire_first=False)
+        return runner.service.call(outside.TrackParcel(tracking=tracking), inquire_first=False)
     except (Unavailable, InvalidResult):
         raise
     except (Poison, Transient):
-        return
-    raise CheckFailed("an error, because the tracking number does not exist", status)
+        return None
 
 
 def allowed_rates_check(survey_rates: Callable[[outside.BuyLabel], RateSurvey]) -> Check:

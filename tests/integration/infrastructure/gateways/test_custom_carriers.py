@@ -34,6 +34,21 @@ class Subclass(LabelsOnly, adapters.Carrier):
     pass
 
 
+class WrongStatus(LabelsOnly):
+    def __init__(self):
+        super().__init__()
+        numbers = set()
+        buy_label, track = self.buy_label, self.track
+
+        def buy_and_remember(request):
+            label = buy_label(request)
+            numbers.add(label.tracking)
+            return label
+
+        self.buy_label = buy_and_remember
+        self.track = lambda request: {"status": "new"} if request.tracking in numbers else track(request)
+
+
 class AwaitsScan(LabelsOnly):
     def hand_over(self, request):
         return adapters.Pending(reference=request.tracking, after=timedelta(minutes=10))
@@ -98,6 +113,12 @@ def test_without_handover_a_cancellation_returns_the_label_and_the_payment(pipel
     pipeline.client.execute(c.CancelOrder("o1"))
     pipeline.run_until_idle()
     assert {"LabelRefunded", "Voided", "OrderClosed"} <= event_types(pipeline)
+
+
+def test_the_checks_find_a_wrong_tracking_result_without_a_handover():
+    result = CliRunner().invoke(app, ["services", "check", "carrier", f"{__name__}:WrongStatus"])
+    assert result.exit_code != 0
+    assert "WrongStatus.track returned" in result.output
 
 
 def test_an_old_pending_handover_is_a_late_parcel(pipeline):
