@@ -141,6 +141,11 @@ class OrderBalance(PublicModel):
     """What the shop must still pay back."""
     due: int
     """What the customer must still pay, including an amount that is only authorized."""
+    awaited: int = 0
+    """What the customer has promised to pay outside the gateway, such as an open invoice or cash on delivery.
+
+    `paid` includes this amount. For an order that a connected shop shows as unpaid, `due` includes it instead.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

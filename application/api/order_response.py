@@ -123,7 +123,12 @@ def build_order(
 
 def public_balance(money: Balance) -> OrderBalance:
     return OrderBalance(
-        paid=money.paid, paid_elsewhere=money.paid_elsewhere, returned=money.returned, owed=money.owed, due=money.due
+        paid=money.paid,
+        paid_elsewhere=money.paid_elsewhere,
+        returned=money.returned,
+        owed=money.owed,
+        due=money.due,
+        awaited=money.awaited,
     )
 
 

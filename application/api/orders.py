@@ -57,6 +57,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     status: order_stages.OrderStatus | None = None,
     payment_status: order_stages.PaymentStatus | None = None,
     fulfillment_status: order_stages.FulfillmentStatus | None = None,
+    awaits_payment: bool = False,
     sku: Id | None = None,
     placed_from: Time | None = None,
     placed_before: Time | None = None,
@@ -67,7 +68,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     """List orders, newest first. The filters use a read model, which can lag behind recent changes.
 
     `customer_id` matches only the shop's exact customer ID, never an order's email address. If it contains `@`, the
-    request is logged.
+    request is logged. `awaits_payment` lists only the orders whose `balance.awaited` is above 0.
     """
     if customer_id and "@" in customer_id and context.backend.can_log_data_access():
         context.backend.log_data_access(context.actor, [EMAIL_SEARCH])
@@ -77,6 +78,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
         stage=status and _STAGES[status],
         payment=payment_status,
         fulfillment=fulfillment_status,
+        awaits_payment=awaits_payment,
         sku=sku and stored_id(sku, "sku"),
         placed_from=placed_from,
         placed_before=placed_before,

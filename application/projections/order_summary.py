@@ -1,9 +1,9 @@
 """The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels.
 
-`paid` and `returned` are those of the order's balance. Computing a balance needs the order's whole history, which is
-too slow for every event. So the handlers add up the routine payments. From an order's first other event about money,
-such as a refund, `project` reads the balance whenever it may have changed. Cash on delivery is never
-routine, because the amount that the customer pays depends on the goods that ship.
+`paid`, `returned` and `awaited` are those of the order's balance. Computing a balance needs the order's whole history,
+which is too slow for every order. So the handlers add up the routine payments. From an order's first other event about
+money, such as a refund, `project` reads the balance once per batch. A promised payment is never routine, because its
+amount depends on what happens to the goods.
 """
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
@@ -20,10 +20,9 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process.core.events import MoneyOwedSettled, ShopChangeDetected
+from orderwright.domain.process.core.events import MoneyOwedSettled
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
-from orderwright.domain.returns import ReturnCredited, ReturnSettled
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -90,6 +89,7 @@ class OrderSummary:
     returned: int
     payment_phase: PaymentPhase
     is_payment_routine: bool
+    awaited: int
 
 
 def project(
@@ -98,7 +98,6 @@ def project(
     """Apply events to `rows`, which must hold the existing rows of the affected orders. Return the changed rows."""
     changed: dict[str, OrderSummary] = {}
     last: dict[str, EventEnvelope] = {}
-    stale_balances: set[str] = set()
     for envelope in envelopes:
         kind, subject = envelope.kind, envelope.subject
         last[subject] = envelope
@@ -109,14 +108,13 @@ def project(
         elif kind not in _PAYLOAD_IGNORED:
             if kind in _BALANCE_EVENTS and not _is_routine(rows[subject], envelope.event):
                 rows[subject].is_payment_routine = False
-                stale_balances.add(subject)
             _apply(rows[subject], envelope)
-        if kind in _CASH_ON_DELIVERY_EVENTS and not rows[subject].is_payment_routine:
-            stale_balances.add(subject)
+    stale_balances = [subject for subject in last if not rows[subject].is_payment_routine]
     for view in load_views(sorted(stale_balances)) if stale_balances else ():
         money = balance(view)
         rows[view.order_id].paid = money.paid
         rows[view.order_id].returned = money.returned
+        rows[view.order_id].awaited = money.awaited
     for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
         row.position, row.updated_at, row.last_event = envelope.position, envelope.at, envelope.kind.__name__
@@ -230,7 +228,8 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         paid=placed.settled_elsewhere(),
         returned=0,
         payment_phase="none",
-        is_payment_routine=not placed.cash_on_delivery,
+        is_payment_routine=not (placed.cash_on_delivery or any(part.paid_later for part in placed.settled)),
+        awaited=0,
     )
 
 
@@ -584,12 +583,5 @@ _BALANCE_EVENTS = frozenset[type[Any]](
     *(payments.AuthorizationExpiryEstimated, payments.AuthorizationExpiryWarned),
 }
 """The events that can change what the customer has paid or got back."""
-_CASH_ON_DELIVERY_EVENTS = frozenset[type[Any]](
-    {
-        *(orders.LinesCancelled, orders.AssignmentExtended, parcels.SentAnyway, ShopChangeDetected),
-        *(parcels.Undelivered, parcels.DeliveryWithdrawn, ReturnSettled, ReturnCredited),
-    }
-)
-"""The other events that can change how much cash on delivery counts as paid."""
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_BALANCE_EVENTS, *_CHANGES, *_PARCEL_CHANGES})
 _PAYLOAD_IGNORED = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

@@ -19,7 +19,8 @@ class OrderFilter:
 
     `prefix` (of the order ID), `order_ids` and `sku` are encoded IDs. `customers` are pseudonyms. `stuck` selects
     orders that need an operator, and `backordered` those with any backordered unit, whatever their stage. `revenue_in`
-    selects the orders in that currency that were not cancelled completely.
+    selects the orders in that currency that were not cancelled completely. `awaits_payment` selects those whose
+    balance has an `awaited` amount.
     """
 
     stage: str | None = None
@@ -35,6 +36,7 @@ class OrderFilter:
     order_ids: Sequence[str] | None = None
     backordered: bool = False
     revenue_in: str | None = None
+    awaits_payment: bool = False
 
 
 class Problem(NamedTuple):

@@ -119,6 +119,7 @@ class FeeInput(TypedDict):
 class SettledInput(TypedDict):
     by: str
     amount: int
+    paid_later: NotRequired[bool | None]
 
 
 class OrderInput(TypedDict, total=False):
@@ -149,6 +150,7 @@ class OrderInput(TypedDict, total=False):
     fees: Sequence[FeeInput | _PartVariable] | None
     settled: Sequence[SettledInput | _PartVariable] | None
     cash_on_delivery: int | None
+    wait_for_payment: bool | None
     service: str | None
     pickup_at: str | None
     not_before: str | date | None

@@ -185,6 +185,9 @@ class Settled(Part):
         description="The party or payment method that covers this amount.", examples=["Marketplace", "Gift card"]
     )
     amount: Amount
+    paid_later: bool = Field(
+        default=False, description="True if the customer has yet to pay this amount, as with an invoice."
+    )
 
 
 class OrderSubmission(Part):
@@ -242,6 +245,9 @@ class OrderSubmission(Part):
     )
     cash_on_delivery: Amount = Field(
         default=0, description="The part of `settled` that the customer pays on delivery or at the store pickup."
+    )
+    wait_for_payment: bool = Field(
+        default=False, description="Reserve the stock, but ship only after you record the `paid_later` amount as paid."
     )
     service: Service = Field(
         default=Service.STANDARD, description="Shipping service level, or `pick-up` for store pickup."

@@ -118,10 +118,13 @@ def to_placed(
         included_shipping_tax=0 if order.tax else order.shipping_tax,
         tax_in_total=order.tax_in_total,
         cash_on_delivery=order.cash_on_delivery,
+        wait_for_payment=order.wait_for_payment,
         fees=tuple(
             [Fee(name=fee.name, amount=fee.amount + share) for fee, share in zip(order.fees, shares.fees, strict=True)]
         ),
-        settled=tuple([SettledElsewhere(by=part.by, amount=part.amount) for part in order.settled]),
+        settled=tuple(
+            [SettledElsewhere(by=part.by, amount=part.amount, paid_later=part.paid_later) for part in order.settled]
+        ),
         service=order.service,
         not_before=localize(order.not_before, zone),
         ordered_at=localize(order.ordered_at, zone),

@@ -38,6 +38,8 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
         yield FieldError(field="settled", reason="is more than the total")
     if order.cash_on_delivery > settled:
         yield FieldError(field="cash_on_delivery", reason="is more than `settled`; list the amount there too")
+    if order.wait_for_payment:
+        yield from _wait_for_payment_errors(order, settled)
     if order.payment is None and settled < order.total:
         yield FieldError(
             field="payment",
@@ -51,6 +53,16 @@ def require_payable(order: OrderSubmission, check: PayableCheck) -> None:
     due = order.total - sum([part.amount for part in order.settled])
     if order.payment and due:
         check(Money(amount=due, currency=order.currency), order.payment.token)
+
+
+def _wait_for_payment_errors(order: OrderSubmission, settled: int) -> Iterator[FieldError]:
+    """Yield an error unless the payment that the order waits for is the only one that is still to come."""
+    if not any(part.paid_later for part in order.settled):
+        yield FieldError(field="wait_for_payment", reason="needs a part of `settled` with `paid_later`")
+    elif order.cash_on_delivery:
+        yield FieldError(field="wait_for_payment", reason="cannot be combined with `cash_on_delivery`")
+    elif settled < order.total:
+        yield FieldError(field="wait_for_payment", reason="needs `settled` to cover the total")
 
 
 def _tax_and_discount_errors(order: OrderSubmission) -> Iterator[FieldError]:

@@ -57,6 +57,10 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option("--stuck", help="list only orders that need an operator (see `orderwright attention list`)"),
     ] = False,
+    awaits_payment: Annotated[
+        bool,
+        typer.Option("--awaits-payment", help="list only orders with an unpaid invoice, transfer or cash on delivery"),
+    ] = False,
     limit: Annotated[int, typer.Option(help="maximum number of orders to list", min=1, max=100_000)] = 50,
     at_least: MinPosition = 0,
 ) -> None:
@@ -82,13 +86,15 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             sku=encoded_sku,
             prefix=encoded_prefix,
             stuck=stuck,
+            awaits_payment=awaits_payment,
             customers=customers,
         )
         matches = orders.find(criteria, limit=limit, at_least=at_least, personal_data=True)
         rows = ({**_summary_row(order.summary), "stuck": order.stuck} for order in matches)
         if cli.output_format == "table":
             rows = (_format_amounts(row) | {"status": status_name(row["stage"])} for row in rows)
-        count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
+        columns = [*LIST_COLUMNS, "awaited"] if awaits_payment else LIST_COLUMNS
+        count = cli.rows(rows, columns, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
         cli.echo(f"showing the newest {counted(limit, 'order')}; increase --limit to show more")
     if stage in _OTHER_STATUSES:
@@ -271,7 +277,7 @@ def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
         for key in ("lines", "components")
         if isinstance(order.get(key), list)
     }
-    return {**order, **lines, **{name: format_money(order[name], currency) for name in _AMOUNT_FIELDS}}
+    return {**order, **lines, **{name: format_money(order[name], currency) for name in (*_AMOUNT_FIELDS, "awaited")}}
 
 
 def _hold_row(hold: "Hold") -> dict[str, Any]:

@@ -202,6 +202,7 @@ class Client:
         status: OrderStatus | None = None,
         payment_status: PaymentStatus | None = None,
         fulfillment_status: FulfillmentStatus | None = None,
+        awaits_payment: bool = False,
         sku: str | None = None,
         placed_from: datetime | None = None,
         placed_before: datetime | None = None,
@@ -219,6 +220,7 @@ class Client:
             payment_status: A value of `Order.payment_status`.
             fulfillment_status: A value of `Order.fulfillment_status`. Use it to list all `delivered` orders, because
                 their `status` soon becomes `closed`.
+            awaits_payment: List only the orders whose `balance.awaited` is above 0.
             sku: A SKU that the order contains.
             placed_from: The earliest `Order.placed_at`, with a time zone. The shop's `ordered_at` is not used.
             placed_before: The exclusive end of that period.
@@ -241,6 +243,7 @@ class Client:
             status=status,
             payment_status=payment_status,
             fulfillment_status=fulfillment_status,
+            awaits_payment=awaits_payment,
             sku=sku,
             placed_from=placed_from,
             placed_before=placed_before,

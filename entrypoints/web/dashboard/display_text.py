@@ -222,7 +222,9 @@ def means_of_payment(part: SettledElsewhere) -> str:
 
 
 def payment_badge(order: OrderSummary) -> tuple[str, str]:
-    """Return the label and color of the payment status. Nothing is pending once the order is closed."""
+    """Return the label and color of the payment status. Only promised money is pending once the order is closed."""
+    if order.awaited and order.payment not in {"unpaid", "overcharged"}:
+        return "awaiting payment", "info"
     if not (order.total or order.paid):
         return "no charge", "gray"
     name = order.payment

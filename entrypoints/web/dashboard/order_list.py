@@ -35,13 +35,26 @@ MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
-OTHER_PARAMETERS = ("id_prefix", "sku", "customer", "number", "revenue", "backordered", "stuck", "from", "to", "reveal")
+OTHER_PARAMETERS = (
+    "id_prefix",
+    "sku",
+    "customer",
+    "number",
+    "revenue",
+    "backordered",
+    "awaits_payment",
+    "stuck",
+    "from",
+    "to",
+    "reveal",
+)
 TABS: Mapping[str, Mapping[str, str]] = {
     "All": {},
     "To ship": {"stage": "labelled"},
     "Waiting for stock": {"backordered": "1"},
     "On hold": {"stage": "held"},
     "In transit": {"stage": "handed_over"},
+    "Awaiting payment": {"awaits_payment": "1"},
     "Needs attention": {"stuck": "1"},
 }
 """The query parameters of each tab. An index serves each; see `queries/order_list.sql`."""
@@ -141,6 +154,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
         order_ids=context.runtime.queries.orders.search(number).order_ids if number else None,
         backordered=context.query_param("backordered") is not None,
         revenue_in=currency,
+        awaits_payment=context.query_param("awaits_payment") is not None,
     )
 
 

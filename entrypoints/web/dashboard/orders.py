@@ -70,7 +70,7 @@ EXTERNAL_EVENTS = {
     "ExternalRefundFailed": "Failed refund",
 }
 _STATUSES = ("stage", "payment", "fulfillment", "risk", "cancel_reason")
-_AMOUNTS = ("total", "authorized", "voided", "captured", "refunded", "paid", "returned")
+_AMOUNTS = ("total", "authorized", "voided", "captured", "refunded", "paid", "returned", "awaited")
 _COUNTS = ("units", "units_backordered", "units_cancelled", "units_shipped", "units_delivered")
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 

@@ -53,7 +53,8 @@ class OrderSummaries(Projection):
         )
         | {"parcel_details": "jsonb", "placed_at": "timestamptz", "updated_at": "timestamptz"}
         | {"placed_position": "bigint", "position": "bigint", "last_event": "text"}
-        | {"paid": "bigint", "returned": "bigint", "payment_phase": "text", "is_payment_routine": "boolean"},
+        | {"paid": "bigint", "returned": "bigint", "payment_phase": "text", "is_payment_routine": "boolean"}
+        | {"awaited": "bigint"},
         key=["order_id"],
     )
     counts = Table("pipeline_counts_v1", {"stage": "text", "orders": "bigint"}, key=["stage"])

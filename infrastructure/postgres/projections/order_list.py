@@ -40,6 +40,7 @@ _CONDITIONS: Mapping[str, SQL] = {
     "customers": SQL("s.customer_id = ANY (%(customers)s::text[])"),
     "order_ids": SQL("s.order_id = ANY (%(order_ids)s::text[])"),
     "backordered": SQL("s.units_backordered > 0 AND s.outcome IS NULL"),
+    "awaits_payment": SQL("s.awaited > 0"),
     "revenue_in": SQL("s.currency = %(revenue_in)s AND s.fulfillment <> 'cancelled'"),
     "sku": SQL(  # a lookup per order avoids a join with all orders for the SKU
         "(SELECT true FROM order_articles_v1 a WHERE a.sku = %(sku)s AND a.placed_position = s.placed_position)"
@@ -82,7 +83,13 @@ def count_backordered() -> Statement:
 
 def _parameters(connection: Connection, criteria: OrderFilter, before: int | None) -> dict[str, Any]:
     """Return the filter values, with None for unused filters, and the positions that bound the period."""
-    parameters = {**asdict(criteria), "backordered": criteria.backordered or None, "before": before, "oldest": None}
+    parameters = {
+        **asdict(criteria),
+        "backordered": criteria.backordered or None,
+        "awaits_payment": criteria.awaits_payment or None,
+        "before": before,
+        "oldest": None,
+    }
     if criteria.placed_from or criteria.placed_before:
         [(oldest, newest)] = connection.execute(_FRAGMENTS["period_positions"], parameters, prepare=False)
         parameters |= {"oldest": oldest, "before": newest + 1 if before is None else min(before, newest + 1)}
@@ -103,7 +110,7 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
         narrow = _all_of({"prefix", "oldest", "before"} if "oldest" in filters else {"prefix"})
         yield (_subquery("latest", filters, narrow=narrow),)
         yield (_subquery("few", filters.keys() - {"prefix"}, narrow=narrow),)
-    elif filters.keys() & {*_STATUSES, "backordered"} and "hold" not in filters:
+    elif filters.keys() & {*_STATUSES, "backordered"} and not filters.keys() & {"hold", "awaits_payment"}:
         yield (_by_status(filters),)
     else:
         yield (_subquery("newest", filters),)

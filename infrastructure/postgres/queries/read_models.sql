@@ -6,7 +6,7 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
-    s.paid, s.returned, s.payment_phase, s.is_payment_routine
+    s.paid, s.returned, s.payment_phase, s.is_payment_routine, s.awaited
 FROM order_summary_v1 s
 WHERE s.order_id = ANY (%(orders)b::text[])
 

@@ -71,6 +71,8 @@ HASHED_UNLESS_IMPORTED = {
     "settled.by": "other",
     "settled.amount": 1,
     "cash_on_delivery": 1,
+    "settled.paid_later": True,
+    "wait_for_payment": True,
     "pickup_at": "NORTH",
     "not_before": "2030-01-01",
     "gift_message": "other",

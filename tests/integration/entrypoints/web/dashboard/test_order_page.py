@@ -42,10 +42,10 @@ MANY_ORDERS = """
 INSERT INTO order_summary_v1 (order_id, customer_id, country, currency, payment, fulfillment, holds, stage, outcome,
     cancelling, failed_steps, total, authorized, captured, voided, lines, units, units_cancelled, units_backordered,
     units_shipped, units_delivered, parcels, parcel_details, placed_at, updated_at, placed_position, position, last_event,
-    paid, returned, payment_phase, is_payment_routine)
+    paid, returned, payment_phase, is_payment_routine, awaited)
 SELECT 'o' || n, 'c', 'DE', 'EUR', payment, fulfillment, '{}', stage, CASE stage WHEN 'closed' THEN 'delivered' END,
     false, '{}', 1, 1, 1, 0, 1, 1, 0, (stage = 'backordered')::int, 0, 0, 0, '[]', now(), now(), n, n, 'OrderPlaced',
-    1, 0, 'charging', true
+    1, 0, 'charging', true, (n <= 60)::int
 FROM generate_series(1, %(orders)s) AS n
 JOIN (VALUES
     (0, 0.001, 'authorized', 'backordered', 'backordered'), (0.001, 0.002, 'authorized', 'unfulfilled', 'held'),
@@ -301,7 +301,12 @@ def test_each_tab_reads_about_one_page_of_orders(database):
         connection.execute(MANY_ORDERS, {"orders": 20_000})
         connection.execute("ANALYZE order_summary_v1")
         for title, own in TABS.items():
-            criteria = OrderFilter(stage=own.get("stage"), backordered="backordered" in own, stuck="stuck" in own)
+            criteria = OrderFilter(
+                stage=own.get("stage"),
+                backordered="backordered" in own,
+                stuck="stuck" in own,
+                awaits_payment="awaits_payment" in own,
+            )
             [(query, arguments)] = statements(connection, criteria, limit=50, before=None, stalled=False)
             explain = SQL("EXPLAIN (ANALYZE, FORMAT JSON) ") + query
             [([plan],)] = connection.execute(explain, {**arguments, "supplied": []})

@@ -47,9 +47,11 @@ def test_the_projector_recomputes_every_summary_after_the_balance_columns_are_ad
     with psycopg.connect(database, autocommit=True) as connection:
         [expected] = connection.execute(rows).fetchall()
         connection.execute(
-            "ALTER TABLE order_summary_v1 DROP paid, DROP returned, DROP payment_phase, DROP is_payment_routine"
+            "ALTER TABLE order_summary_v1 DROP paid, DROP returned, DROP payment_phase, DROP is_payment_routine, "
+            "DROP awaited"
         )
         connection.execute(WRITE_LEGACY_VALUES)
         connection.execute(next((ROOT / "migrations").glob("*_order_summary_balance.sql")).read_bytes())
+        connection.execute(next((ROOT / "migrations").glob("*_awaited_payments.sql")).read_bytes())
         catch_up(database)
         assert connection.execute(rows).fetchall() == [expected]
