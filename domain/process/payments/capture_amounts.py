@@ -6,6 +6,7 @@ reduce that charge. Money that the shop has already received, such as a gift car
 
 from collections import Counter
 from collections.abc import Collection, Sequence
+from datetime import datetime
 
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.payment.surcharge import capture_id
@@ -59,14 +60,43 @@ def _refunded_credit(view: OrderView) -> int:
     edited_at = max((edit.applied_at for edit in edits if edit.applied_at and edit.request.lines), default=None)
     if edited_at is None:
         return 0
-    refused = [edit.request.number for edit in edits if edit.refusal and edit.refusal.reason != "lost"]
-    credit = view.payment.external_captures.keys() - {capture_id(view.order_id, number) for number in refused}
+    refused = _refused_payments(view)
+    credit = view.payment.external_captures.keys() - refused.keys()
+    unreturned = Counter({capture: _less_external_refunds(view, capture) for capture in refused})
     total = 0
     for refund in view.payment.refunds.values():
-        is_earlier = refund.approved_at is not None and refund.approved_at <= edited_at
-        if refund.automatic and is_earlier and refund.currency() == view.placed.total.currency:
-            total += sum(share.amount.amount for capture, share in refund.shares.items() if capture in credit)
+        approved_at = refund.approved_at
+        if approved_at is None or approved_at > edited_at or refund.currency() != view.placed.total.currency:
+            continue
+        shares = Counter({capture: share.amount.amount for capture, share in refund.shares.items()})
+        unreturned -= shares
+        if not refund.automatic:
+            continue
+        from_credit = sum(shares[capture] for capture in credit)
+        # A refund uses the newest capture, even if it returns a refused edit's payment, which never counted as credit.
+        for capture, refused_at in refused.items():
+            if refused_at <= approved_at:
+                returned = min(from_credit, unreturned[capture])
+                unreturned[capture] -= returned
+                from_credit -= returned
+        total += from_credit
     return total
+
+
+def _refused_payments(view: OrderView) -> dict[str, datetime]:
+    """Return when each edit with a captured payment was refused, by the ID of that capture."""
+    refusals = [edit.refusal for edit in view.order.edits if edit.refusal and edit.refusal.reason != "lost"]
+    times = {capture_id(view.order_id, refusal.number): refusal.at for refusal in refusals}
+    return {capture: at for capture, at in times.items() if capture in view.payment.external_captures}
+
+
+def _less_external_refunds(view: OrderView, capture: str) -> int:
+    """Return an edit's payment in the order's currency, less the refunds that staff made at the provider."""
+    payment = view.payment
+    captured = payment.external_captures[capture]
+    if captured.currency != view.placed.total.currency:
+        return 0
+    return captured.amount - payment.refunded_externally_on(payment.receipts[capture].authorization)
 
 
 def unapplied_surcharges(view: OrderView) -> int:

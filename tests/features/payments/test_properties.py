@@ -100,6 +100,14 @@ REGRESSIONS = {
         "automatic oldest: lag submit; cancel 1; stripe_refund; settle_refund failed; new_payment automatic; clerk 0; "
         "lag settle_refund failed; new_payment automatic"
     ),
+    "the refund of a refused edit's payment comes from a capture that staff made": (
+        "multicapture split carrier: submit; race 22 capture; edit upgrade automatic session saved too_little; "
+        "edit downgrade automatic"
+    ),
+    "an edit is charged after staff have captured the replacement of a refunded payment": (
+        "automatic: lag submit; prevent listed; edit add manual too_much; lag new_payment manual; race 2 capture; "
+        "race 5 release"
+    ),
 }
 
 

@@ -44,7 +44,7 @@ class Oracle:
         self.deducted = 0  # refunds at Stripe and lost disputes that staff have counted toward lost goods
         self.collected = 0  # the part of `written_off` that the customer has paid in another way
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
-        self.paid_again = 0  # replacement payments that the customer's own checkout captured
+        self.paid_again = 0  # replacement payments that the customer's own checkout or staff captured
         self.known_captures = Counter()
         self.outside = 0  # paid by gift card, or collected by the shop for an applied edit
         self.surcharges = 0  # what the customer has approved for edits

@@ -116,6 +116,7 @@ class Scenario:
         for sku in () if "backorder" in options else ("cup",) if "split" in options else ("cup", "pot"):
             self.stock(sku)
         self.customer, self.edit_token = self.account.customer(), ""
+        self.new_tokens = set()  # the payments that have replaced the first one
         self.edit_prices = {}  # the previewed amount, by the token of the edit's payment
         self.token = self._checkout(options if self.oracle.total else {"stored"})
         if "unpaid" not in options:
@@ -213,6 +214,8 @@ class Scenario:
             fields = {"amount_to_capture": captured, "final_capture": final}
             self.account.post(f"payment_intents/{intent['id']}/capture", fields)
             self._record_excess_for_edit(intent, captured)
+            if intent["id"] in self.new_tokens:
+                self.oracle.paid_again += captured
             if final == "true":
                 self._record_loss({**intent, "amount": intent["amount_capturable"] - captured})
 
@@ -323,6 +326,7 @@ class Scenario:
         token = self._checkout({kind, "saved"})
         self._execute(ChangePaymentToken, token=token)
         self.bindings.add(token)
+        self.new_tokens.add(token)
         if kind != "stored":
             self.account.post(f"payment_intents/{token}/confirm", {"payment_method": CARDS["good"]})
             self.oracle.paid_again += self.oracle.captures()[token]
