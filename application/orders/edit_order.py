@@ -9,12 +9,13 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
+from orderwright.application.orders.sales_amounts import Prices
 from orderwright.application.payments.money_effects import money_or_none, refund_condition
 from orderwright.application.payments.payment_tokens import require_gateway, stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_label, parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
-from orderwright.domain.bundles import Recipe, as_ordered, expand_lines
+from orderwright.domain.bundles import Recipe, as_ordered, component_units, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -154,12 +155,14 @@ class EditOrder(OrderCommand):
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         try:
             edit = self._request(earlier.before, context)
+            unscaled = self._request(earlier.before, context, scales_tax=False)  # as releases up to 0.5.0 stored it
         except CommandRefused:
             return False
         [stored] = earlier.find(EditRequested)
         is_same_token = stored.token in {edit.token, self.payment}  # earlier releases did not encrypt it
         payer = context.decrypt(stored.paid_by_note) if stored.paid_by_note else stored.paid_by
-        return is_same_token and payer == (self.paid_by or "") and _is_same_request(edit, stored)
+        is_same_request = _is_same_request(edit, stored) or _is_same_request(unscaled, stored)
+        return is_same_token and payer == (self.paid_by or "") and is_same_request
 
     def notice(self, after: OrderView) -> str:
         edit = after.order.edits[-1] if after.order.edits else None
@@ -194,9 +197,13 @@ class EditOrder(OrderCommand):
         swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
         return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
 
-    def _request(self, view: OrderView, context: CommandContext, stocked: Container[str] = ()) -> EditRequested:
+    def _request(
+        self, view: OrderView, context: CommandContext, stocked: Container[str] = (), *, scales_tax: bool = True
+    ) -> EditRequested:
         """Build the event, with bundles expanded but no amount due. A `stocked` SKU never counts as a download."""
         swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
+        if scales_tax:
+            swaps = [_with_scaled_tax(view, swap) for swap in swaps]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
         remove = dict(self.remove or ())
         recipes = {**context.recipes, **self._kept_recipes(view)}
@@ -302,6 +309,19 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
             f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
             "separate order for what the edit adds"
         )
+
+
+def _with_scaled_tax(view: OrderView, swap: Swap) -> Swap:
+    """Give a new price for the same SKU the line's proportion of tax, including its part of the order's tax."""
+    line = view.placed.lines_by_number().get(swap.line)
+    if line is None or line.sku != swap.sku or swap.amount is None or swap.tax:
+        return swap
+    units = component_units(view.placed.bundles, [(line.number, line.quantity)])
+    before = Prices(view).of_units(by_line(units))
+    if not before.total:
+        return swap
+    tax = (swap.amount * before.tax + before.total // 2) // before.total  # rounds half up
+    return structs.replace(swap, tax=tax)
 
 
 def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:

@@ -28,7 +28,7 @@ class Swap(PublicStruct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         name: The new product's name. By default, its name in the shop's product data.
         quantity: The number of units. By default, all that have not shipped.
         amount: The new price of all these units with tax, in minor units. By default, their price, tax and discount stay.
-        tax: The tax that `amount` includes.
+        tax: The tax that `amount` includes. If it is 0 and the SKU stays, the line's tax changes in proportion.
     """
 
     line: int
