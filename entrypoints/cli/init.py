@@ -102,7 +102,7 @@ def init(
     values["show_personal_data"] = True
     values["reserve_paid_preorders"] = True
     values["auto_approve_returns"] = True
-    values["optional_emails"] = ["return_requested"]
+    values["optional_emails"] = ["delayed", "return_requested"]
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)
