@@ -109,6 +109,7 @@ def order_rules() -> tuple[Rule, ...]:
         payments.refund_after_appeal_items,
         payments.refund_paid_twice_items,
         returns.undelivered_items,
+        returns.returned_goods_items,
         returns.kept_charges_items,
         returns.found_parcel_items,
         shipping.voided_label_items,

@@ -3,10 +3,12 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_count, format_units
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import uncollected_cash
 from orderwright.domain.process.payments.refund_attention import wait_for_payment
@@ -16,9 +18,11 @@ from orderwright.domain.process.returns import (
     found_parcels,
     order_charges,
     refund_coverage,
+    shop_attention,
 )
 from orderwright.domain.process.returns.settlement import left_to_refund
-from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.process.shipping.goods_checks import charged_but_lacking
+from orderwright.domain.returns import ParcelProblem, ReturnStatus
 from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
 
@@ -49,6 +53,26 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             actions=actions if dismiss in actions else (*actions, dismiss),
             amount=view.money(refund_coverage.goods_value(view, coverage.uncovered)),
         )
+
+
+def returned_goods_items(view: OrderView) -> Iterator[Item]:
+    """Yield the goods of returned parcels that staff have compensated without the choice to restock them."""
+    for number, parcel in eligibility.shipped_parcels(view).items():
+        if parcel.undelivered != "returned" or parcel.is_untracked():
+            continue
+        for item in view.returns.by_number.values():
+            claim = item.claim
+            if not claim or claim.parcel != number or claim.problem is not ParcelProblem.LOST:
+                continue
+            # A claim from before the loss is for units that were missing from the parcel.
+            is_for_lost_parcel = parcel.undelivered_at is not None and claim.at >= parcel.undelivered_at
+            if is_for_lost_parcel and item.outstanding():
+                receive = Action(ActionName.RECEIVE_RETURN, view.order_id, number=claim.number)
+                yield _restock_item(view, f"restock-claim-{claim.number}", number, item.outstanding(), receive)
+        unclaimed = eligibility.claimable_units(view, number)
+        if unclaimed and not (_has_other_item(view, number) or _has_undecided_parcel(view)):
+            restock = Action(ActionName.RESTOCK_PARCEL, view.order_id, parcel=number)
+            yield _restock_item(view, f"restock-parcel-{number}", number, unclaimed, restock)
 
 
 def kept_charges_items(view: OrderView) -> Iterator[Item]:
@@ -152,3 +176,31 @@ def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
             action=advice,
             actions=actions,
         )
+
+
+def _has_other_item(view: OrderView, parcel: int) -> bool:
+    """Return whether another rule asks about the parcel's goods, even if staff have dismissed its item."""
+    keys = {item.key for item in (*undelivered_items(view), *shop_attention.parcel_items(view))}
+    return f"parcel-{parcel}" in keys or bool(charged_but_lacking(view, parcel))
+
+
+def _has_undecided_parcel(view: OrderView) -> bool:
+    """Return whether a parcel may still need compensation.
+
+    Restocking closes a parcel with a claim. Its earlier refund would then count for such a parcel, and hide that loss.
+    """
+    is_listed = any(item.key not in view.process.dismissed for item in undelivered_items(view))
+    return is_listed or any(parcel.under_way() for parcel in eligibility.shipped_parcels(view).values())
+
+
+def _restock_item(view: OrderView, key: str, parcel: int, quantities: Counter[int], restock: Action) -> Item:
+    goods = format_units(eligibility.units_of(view, quantities))
+    return Item(
+        kind=Kind.UNDELIVERED,
+        key=key,
+        tag=f"parcel {parcel} not restocked",
+        problem=Text(f"Parcel {parcel} was returned, but its goods (", goods, ") are not restocked"),
+        action="Restock the goods once they are back. If they are not sellable, or the stock already has them, "
+        "dismiss this item.",
+        actions=(replace(restock, when=Condition.GOODS_ARE_BACK), dismiss_action(view, key)),
+    )

@@ -217,6 +217,4 @@ def test_restocking_a_returned_parcel_does_not_refund_a_refunded_unit_again(stoc
     stocked.ship(outcome="returned")
     stocked.do(c.RefundOrder("o1", lines={1: 1}))
     assert Clerk(stocked, GoodsAreBack()).work_through("o1") == []
-    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (5, 4499)
-    stocked.do(c.ResolveParcel("o1", resolution="none", restock=True))
-    assert stocked.stock("cup").on_hand == 6
+    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (6, 4499)
