@@ -135,6 +135,7 @@ COMMANDS = (
     command_operation(DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
     command_operation(refund_commands.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
     command_operation(refund_commands.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
+    command_operation(refund_commands.DecideRefund, "/orders/{order_id}/decide-refund", Scope.PAYMENTS),
     command_operation(refund_commands.RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
     command_operation(payment_commands.ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
     command_operation(payment_commands.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),

@@ -10,7 +10,7 @@ from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
 from orderwright.domain.errors import VersionConflict
-from orderwright.domain.process import OrderView, Policy
+from orderwright.domain.process import OrderView, Policy, StepRetried
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.stock import StockBackordered
 from orderwright.domain.streams import order_id_of
@@ -20,7 +20,14 @@ def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: 
     """Build the request that stores the events and updates the job queue, provided that no stream has changed."""
     before = LoadedOrder.of(change.before, policy)
     after = LoadedOrder.of(change.after, policy)
-    return build_append_request(before, after, change.events, meta, stock_versions)
+    request = build_append_request(before, after, change.events, meta, stock_versions)
+    # A new job replaces each dead-lettered one that the command retries, which makes its dead letter obsolete.
+    retries = {(event.step, event.part, event.ordinal) for event in change.find(StepRetried)}
+    jobs = [job for key, job in after.desired_jobs.items() if key[1:] in retries]
+    if not jobs:
+        return request
+    dropped = {*request.dropped, *(job.key for job in jobs)}
+    return replace(request, new_jobs=sorted({*request.new_jobs, *jobs}), dropped=sorted(dropped))
 
 
 def requests_for(

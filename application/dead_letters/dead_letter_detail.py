@@ -15,7 +15,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside_text import PLACEHOLDER
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps import can_resolve
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 

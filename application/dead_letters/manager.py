@@ -48,7 +48,7 @@ from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried, steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.backorders import backordered_stock
 from orderwright.domain.streams import dead_letter_stream

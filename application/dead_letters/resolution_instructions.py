@@ -10,7 +10,7 @@ from orderwright.domain.process import steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import task_of
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution, describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
 from orderwright.domain.values import format_money
@@ -91,9 +91,9 @@ _REFUND = """The customer has not received this refund. To retry it with a new i
 If you refunded it another way, such as by bank transfer, record that:
     orderwright dlq resolve {id} --happened --reference <the transfer> --reason <how you know>
 The rest of the order is not affected."""
-_POSSIBLE_REPETITION = """This refund was not sent, because an earlier refund may be for the same cancelled goods.
-If it is, withdraw this one:
-    orderwright payments withdraw {order} {number}
+_POSSIBLE_REPETITION = """This refund was not sent, because an earlier refund may be for the same goods.
+If it is, pay only the difference:
+    orderwright payments decide {order} refund-{number} --earlier-refunds deduct
 Only if the customer is owed both refunds, send this one:
     orderwright dlq retry {id} --reason <what each refund is for>"""
 _JOB = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>

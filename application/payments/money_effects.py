@@ -24,7 +24,7 @@ from orderwright.domain.process.payments.balance import (
     to_release,
 )
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
-from orderwright.domain.process.payments.repeated_refunds import possibly_paid_by_staff
+from orderwright.domain.process.payments.earlier_refunds import about_automatic_refund
 from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
 from orderwright.domain.process.shipping.surplus import units_without_skus
 from orderwright.domain.values import Money, Units
@@ -82,7 +82,7 @@ def refund_condition(view: OrderView, refund: Money, *, is_final: bool = False) 
     """Return what delays the refund for goods that `view` already omits, or an empty string."""
     if view.payment.has_open_dispute():
         return "if the dispute is won"
-    if possibly_paid_by_staff(view, refund):
+    if about_automatic_refund(view, refund):
         return "once you confirm that an earlier refund was not for these goods"
     if is_final:
         return ""

@@ -12,16 +12,19 @@ from orderwright.application.commands.command import (
 )
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
-from orderwright.application.payments.money_effects import total_of
+from orderwright.application.payments.money_effects import money_or_none, total_of
 from orderwright.application.submission import parse_note
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
-from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process import EarlierRefundsDecided, OrderView, OutsideRefundApproved, OutsideRefundWithdrawn
 from orderwright.domain.process.core.context import Changes, on_payment
-from orderwright.domain.process.payments import lost_refunds, refunds, uncollected_cash
-from orderwright.domain.process.payments.refund_limits import refundable_for_shipped
+from orderwright.domain.process.payments import lost_refunds, refund_decisions, refunds, uncollected_cash
+from orderwright.domain.process.payments.approved_refunds import ApprovedRefund, next_number, refunds_by_number
+from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, ask, open_questions
+from orderwright.domain.process.payments.refund_limits import order_limit
+from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.values import by_line
 
 _UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code
@@ -34,7 +37,7 @@ class RefundOrder(OrderCommand):
     The `shipping` or an `amount` of a prepaid order can be refunded before it ships. To refund unshipped goods, cancel them.
 
     Orderwright cannot refund money that was paid by gift card or through a marketplace. It adds that part to the
-    needs-attention list for an operator to refund. An explicit `amount` is always refunded through the payment gateway.
+    needs-attention list for an operator to refund.
 
     Args:
         order_id: The shop's order ID.
@@ -43,10 +46,13 @@ class RefundOrder(OrderCommand):
         amount: An amount in minor units, instead of `lines` and `shipping`.
         reason: The reason for the refund.
         note: An explanation, stored in the order's history.
+        earlier_refunds: Whether to `deduct` or `ignore` money that went back without naming goods. If there is any, a
+            refund of `lines` requires this.
+        outside_gateway: List the refund as money owed, which you repay yourself, for example as store credit.
     """
 
     operation = "refund"
-    records = (payments.RefundPromised, OutsideRefundApproved)
+    records = (payments.RefundPromised, OutsideRefundApproved, EarlierRefundsDecided)
     explanations = ("reason", "note")
 
     lines: Lines | None = None
@@ -54,11 +60,15 @@ class RefundOrder(OrderCommand):
     amount: int | None = None
     reason: RefundReason = RefundReason.GOODWILL
     note: str = ""
+    earlier_refunds: EarlierRefunds | None = None
+    outside_gateway: bool = False
 
     def validate(self) -> dict[str, object]:
         if self.amount is not None:
             positive(self.amount, "amount")
+        answer = self.earlier_refunds
         return {
+            "earlier_refunds": None if answer is None else one_of(EarlierRefunds, answer, "earlier_refunds"),
             "lines": checked_lines(self.lines),
             "reason": one_of(RefundReason, self.reason),
             "note": parse_note(self.note),
@@ -70,50 +80,53 @@ class RefundOrder(OrderCommand):
         quantities = by_line(as_units(view, self.lines))
         if self.amount is None:
             uncollected_cash.require_collected(view, quantities, refundable, shipping=self.shipping)
-        digest = self._digest(context)
-        return refunds.approve_refund(
-            view,
-            request_digest=digest,
-            already_paid=lost_refunds.paid_before_restore(view, digest),
+        request = refunds.RefundRequest(
+            request_digest=self._digest(context),
+            earlier_refunds=self.earlier_refunds,
+            outside_gateway=self.outside_gateway,
             lines=list(quantities.items()),
             amount=self.amount,
             shipping=self.shipping,
             reason=self.reason,
             by=context.actor,
             note=context.encrypt(view, self.note),
-            now=context.now,
+            at=context.now,
         )
+        return refunds.approve_refund(view, request)
 
     def status(self, change: Transition) -> Status:
         """Without events, the request is a duplicate: the gateway paid it before a database restore."""
         return Status.APPLIED if change.events else Status.DUPLICATE
 
     def effect(self, change: Transition) -> Effect:
-        gateway = change.find(payments.RefundPromised)
-        outside = change.find(OutsideRefundApproved)
+        refund = _new_refund(change)
         return Effect(
-            units=with_skus(change.before, by_line((gateway or outside)[0].units)),
-            refunded=total_of([share.amount for refund in gateway for share in refund.shares]),
-            owed=outside[0].amount if outside else None,
-            refund_number=gateway[0].number if gateway else None,
+            units=with_skus(change.before, by_line(refund.units)),
+            refunded=money_or_none(change.after, refund.amount - refund.outside),
+            owed=money_or_none(change.after, refund.outside),
+            refund_number=refund.number,
         )
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        gateway = earlier.find(payments.RefundPromised)
-        outside = earlier.find(OutsideRefundApproved)
-        refund = (gateway or outside)[0]
+        refund = _new_refund(earlier)
         has_same_units = by_line(refund.units) == by_line(as_units(earlier.before, self.lines))
         if not has_same_units or bool(refund.shipping) != bool(self.shipping):
             return False
+        deducted = sum(each.amount.amount for each in refund.decisions if each.answer is EarlierRefunds.DEDUCT)
+        answer = refund.decisions[0].answer if refund.decisions else None
+        if answer != self.earlier_refunds or (refund.amount and refund.outside_gateway != self.outside_gateway):
+            return False
         if self.lines or self.shipping:
             return self.amount is None
+        if self.amount is None:  # a stored refund can exceed today's limit of the outside part
+            limit = order_limit(earlier.before, shipped_only=True)
+            return refund.amount >= limit.total and refund.amount - refund.outside <= limit.gateway
         already_paid = lost_refunds.paid_before_restore(earlier.before, self._digest(context))
-        requested = self.amount - already_paid if self.amount else refundable_for_shipped(earlier.before)
-        return requested == sum(share.amount.amount for part in gateway for share in part.shares)
+        return self.amount - already_paid - deducted == refund.amount
 
     def notice(self, after: OrderView) -> str:
         if refunds.amount_awaiting_decision(after):
-            return "A refund may repeat the one for the cancelled goods, so it waits in the needs-attention list."
+            return "A refund may repeat an earlier one, so it waits in the needs-attention list."
         if orders.HoldReason.PAYMENT_REVIEW in after.order.holds and refunds.is_refunded_in_full(after):
             return "The order is on hold, because its whole payment is refunded. Cancel or release it."
         return ""
@@ -125,7 +138,9 @@ class RefundOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class WithdrawRefund(OrderCommand):
-    """Cancel the part of an approved refund that the payment gateway has not paid yet.
+    """Cancel the part of an approved refund that is not paid yet, at the payment gateway or outside it.
+
+    If the refund for a return or a cancellation waits because of an earlier refund, the customer gets the difference.
 
     Args:
         order_id: The shop's order ID.
@@ -134,7 +149,7 @@ class WithdrawRefund(OrderCommand):
     """
 
     operation = "withdraw"
-    records = (payments.RefundSettled,)
+    records = (payments.RefundSettled, OutsideRefundWithdrawn)
 
     number: int
     note: str = ""
@@ -144,23 +159,72 @@ class WithdrawRefund(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         note = context.encrypt(view, self.note)
-        changes = on_payment(
-            view,
-            payments.SettleRefund(number=self.number, how="withdrawn", by=context.actor, note=note, at=context.now),
-        )
-        if changes:
-            return changes
-        shares = view.payment.refunds[self.number].shares.values()
-        if all(share.state != "withdrawn" for share in shares):
-            raise CommandRefused(f"refund {self.number} was already paid, so it cannot be withdrawn", field="number")
-        return ()
+        return refund_decisions.withdraw(view, self.number, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        amounts = [event.amount for event in change.find(payments.RefundSettled)]
-        return Effect(withdrawn=total_of(amounts), refund_number=self.number)
+        return Effect(
+            withdrawn=total_of([event.amount for event in _withdrawals(change)]),
+            refunded=total_of([event.total() for event in change.find(payments.RefundPromised)]),
+            refund_number=self.number,
+        )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return all(event.number == self.number for event in earlier.find(payments.RefundSettled))
+        return all(event.number == self.number for event in _withdrawals(earlier))
+
+
+@dataclass(frozen=True, kw_only=True)
+class DecideRefund(OrderCommand):
+    """Answer a needs-attention item that asks whether an earlier refund was for the same goods.
+
+    Args:
+        order_id: The shop's order ID.
+        item: The item's key, such as `refund-1`.
+        earlier_refunds: With `deduct`, the customer gets only the difference, and with `ignore` the whole amount.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "decide-refund"
+    records = (EarlierRefundsDecided,)
+
+    item: str
+    earlier_refunds: EarlierRefunds
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        answer = one_of(EarlierRefunds, self.earlier_refunds, "earlier_refunds")
+        return {"earlier_refunds": answer, "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.item and any(map(self._is_same, view.process.refund_decisions)):
+            return ()
+        asked = self._question(view)
+        note = context.encrypt(view, self.note)
+        return refund_decisions.decide(view, asked, self.earlier_refunds, by=context.actor, note=note, now=context.now)
+
+    def effect(self, change: Transition) -> Effect:
+        asked = self._question(change.before)
+        rest = asked.due - ask(change.before, asked.question, self.earlier_refunds, due=asked.due)
+        approved = total_of([event.total() for event in change.find(payments.RefundPromised)])
+        return Effect(
+            withdrawn=total_of([event.amount for event in _withdrawals(change)]),
+            refunded=approved or money_or_none(change.before, rest),
+            refund_number=asked.number or None,
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return any(map(self._is_same, earlier.find(EarlierRefundsDecided)))
+
+    def _is_same(self, decision: EarlierRefundsDecided) -> bool:
+        return decision.item == self.item and decision.answer == self.earlier_refunds
+
+    def _question(self, view: OrderView) -> OpenQuestion:
+        questions = {asked.key: asked for asked in open_questions(view)}
+        if self.item not in questions:
+            valid = ", ".join(questions) or "none"
+            raise CommandRefused(
+                f"the order has no open question with the key {self.item!r}; valid keys: {valid}", field="item"
+            )
+        return questions[self.item]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -210,3 +274,13 @@ class RecordRefundBounced(OrderCommand):
         event = earlier.find(payments.RefundBounced)[0]
         share = earlier.before.payment.refunds[event.number].shares[event.fulfillment_id]
         return share.reference == self.reference and self.code in {_UNKNOWN_CODE, event.code}
+
+
+def _new_refund(change: Transition) -> ApprovedRefund:
+    """Return the refund that a command approved."""
+    at_gateway = change.find(payments.RefundPromised)
+    return refunds_by_number(change.after)[at_gateway[0].number if at_gateway else next_number(change.before)]
+
+
+def _withdrawals(change: Transition) -> list[payments.RefundSettled | OutsideRefundWithdrawn]:
+    return [*change.find(payments.RefundSettled), *change.find(OutsideRefundWithdrawn)]

@@ -19,6 +19,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
+from orderwright.domain.payment.failed_refunds import refunded_total
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.core.events import MoneyOwedSettled
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
@@ -114,6 +115,7 @@ def project(
         money = balance(view)
         rows[view.order_id].paid = money.paid
         rows[view.order_id].returned = money.returned
+        rows[view.order_id].refunded = refunded_total(view.payment, view.placed.total.currency)
         rows[view.order_id].awaited = money.awaited
     for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
@@ -370,23 +372,6 @@ def _voided(row: OrderSummary, event: payments.Voided | payments.VoidedExternall
         row.payment_phase = "voided"
 
 
-def _refunded(
-    row: OrderSummary, event: payments.Refunded | payments.RefundedExternally | payments.RefundSettled
-) -> None:
-    if event.amount.currency == row.currency:
-        row.refunded += event.amount.amount
-
-
-def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
-    if event.how == "elsewhere":
-        _refunded(row, event)
-
-
-def _refund_bounced(row: OrderSummary, event: payments.RefundBounced | payments.ExternalRefundFailed) -> None:
-    if event.amount.currency == row.currency:
-        row.refunded -= event.amount.amount
-
-
 def _payment_status(row: OrderSummary) -> str:  # noqa: PLR0911 - one case per status
     """Return the payment status, one of `order_stages.PAYMENTS`. The first match applies."""
     uncollected = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
@@ -551,11 +536,6 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     payments.Voided: _voided,
     payments.CapturedExternally: _captured_externally,
     payments.VoidedExternally: _voided,
-    payments.RefundedExternally: _refunded,
-    payments.ExternalRefundFailed: _refund_bounced,
-    payments.Refunded: _refunded,
-    payments.RefundSettled: _refund_settled,
-    payments.RefundBounced: _refund_bounced,
     processes.StepFailed: _step_failed,
     processes.StepRetried: _step_retried,
 }

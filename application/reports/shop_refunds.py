@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.process import OrderView, extend
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
+from orderwright.domain.process.payments.approved_refunds import deductions
 from orderwright.domain.process.payments.refunds import price
 from orderwright.domain.process.returns.eligibility import shipped_units
 from orderwright.domain.returns import Resolution, ReturnSettled
@@ -38,7 +39,7 @@ def returns_refunded_in_shop(order_id: str, history: Iterable[RecordedEvent]) ->
 def _newly_refunded(view: OrderView, refunded: dict[int, int]) -> dict[int, int]:
     """Assign the shop's unexplained refunds to the returns whose goods they cover, or that such a refund opened."""
     shop = view.process.shop
-    deducted = sum([credit.deducted for credit in view.returns.credits])
+    deducted = deductions(view).own
     available = shop.unexplained_refunds() - deducted - sum(refunded.values())
     found = {}
     for number, item in view.returns.billed().items():

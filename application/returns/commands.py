@@ -242,6 +242,7 @@ class SettleReturn(SettlingCommand):
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         order_fees: Also refund the order's fees, such as gift wrapping.
+        outside_gateway: List the refund as money owed, which you repay yourself, for example as store credit.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         names: The names of those products, by line number. They default to the names in the shop's product data.
         address: Another shipping address for the replacement.
@@ -284,6 +285,7 @@ class ReceiveReturn(SettlingCommand):
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         order_fees: Also refund the order's fees, such as gift wrapping.
+        outside_gateway: List the refund as money owed, which you repay yourself, for example as store credit.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         names: The names of those products, by line number. They default to the names in the shop's product data.
         address: Another shipping address for the replacement.

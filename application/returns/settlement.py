@@ -19,6 +19,7 @@ from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, after
+from orderwright.domain.process.payments.approved_refunds import refunds_by_number
 from orderwright.domain.process.returns.replacement import Replacement, queue_replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.process.returns.shop_refunds import settle_with_shop_refund
@@ -27,7 +28,7 @@ from orderwright.domain.text import Text
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
 
 _OPTIONS = {
-    Resolution.REFUND: ("fee", "shipping", "order_fees"),
+    Resolution.REFUND: ("fee", "shipping", "order_fees", "outside_gateway"),
     Resolution.REPLACE: ("skus", "names", "address", "replacement_id"),
 }
 
@@ -49,6 +50,7 @@ class SettlingCommand(OrderCommand):
     earlier_refunds: EarlierRefunds | None = None
     note: str = ""
     names: Mapping[int, str] | None = None
+    outside_gateway: bool = False
 
     def validate(self) -> dict[str, object]:
         if self.resolution is None and self._requires_resolution:
@@ -140,6 +142,7 @@ class SettlingCommand(OrderCommand):
             fee=self.fee,
             shipping=self.shipping,
             order_fees=self.order_fees,
+            outside_gateway=self.outside_gateway,
             earlier_refunds=self.earlier_refunds,
             replacement=self._replacement(view, number, context) if self.resolution is Resolution.REPLACE else None,
             request_id=context.request_id,
@@ -171,8 +174,10 @@ class SettlingCommand(OrderCommand):
         elif self.earlier_refunds is EarlierRefunds.DEDUCT and could_deduct(view, paid, settled):
             return False
         if not settled.replacement_id:
+            refunds = [refund for refund in refunds_by_number(paid).values() if refund.credit in own]
+            has_same_payer = all(refund.outside_gateway == self.outside_gateway for refund in refunds)
             has_same_fees = any(credit.order_fees for credit in own) == self.order_fees
-            return has_same_fees and any(credit.shipping for credit in own) == self.shipping
+            return has_same_payer and has_same_fees and any(credit.shipping for credit in own) == self.shipping
         if settled.replacement_id != self._replacement_id(view, settled.number):
             return False
         return self._describes_replacement(context.linked[settled.replacement_id], view, context)

@@ -40,7 +40,7 @@ _OWN_CHANGES = EventFilter(  # the events in Orderwright that make an order due 
         [
             *("HandedOver", "ShipmentAccepted", "TrackingCorrected", "LinesCancelled", "CancellationRefused"),
             *("OrderEdited", "EditRefused", "HoldReleased", "AttentionDismissed", "MoneyOwedSettled"),
-            *("OutsideRefundApproved", "ReturnRequested", "ReturnApproved", "Undelivered"),
+            *("OutsideRefundApproved", "OutsideRefundWithdrawn", "ReturnRequested", "ReturnApproved", "Undelivered"),
         ]
     )
 )

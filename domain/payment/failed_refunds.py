@@ -68,6 +68,16 @@ def uncovered_by_appeals(payment: Payment, currency: str) -> Counter[int]:
     return then - covered_by_disputes(payment, currency)
 
 
+def refunded_total(payment: Payment, currency: str) -> int:
+    """Return all paid and settled refunds. One that staff settled because of a refund at the provider counts once."""
+    at_provider = covered(replace(payment, disputes={}), currency)
+    total = payment.refunded_externally(currency)
+    for number, refund in payment.refunds.items():
+        if refund.currency() == currency:
+            total += refund.amount_in("refunded") + max(0, refund.amount_in("elsewhere") - at_provider[number])
+    return total
+
+
 def _at_settlement(payment: Payment) -> dict[int, Payment]:
     """Return the payment's state after the latest settlement of each refund."""
     return {number: refund.settlements[-1].after for number, refund in payment.refunds.items() if refund.settlements}

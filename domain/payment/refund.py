@@ -28,6 +28,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     request_digest: str = events.NO_KEY  # the gateway keeps it, so that the request can be recognized after a restore
     excess: int = 0
     may_repeat: int = 0
+    number: int = 0  # the lowest number that it may get, because refunds outside the gateway have numbers too
 
     def decide(self, payment: Payment) -> commands.Events:
         remaining = self.amount.amount
@@ -62,7 +63,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
                 shares.append(events.ParcelShare(fulfillment_id=parcel, amount=share))
                 remaining -= share.amount
         approved = events.RefundPromised(
-            number=len(payment.refunds) + 1,
+            number=max(self.number, max(payment.refunds, default=0) + 1),
             shares=tuple(shares),
             reason=self.reason,
             by=self.by,

@@ -201,7 +201,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     of_rejected: bool = False
     unsent: tuple[int, ...] = ()
     capture: str = ""
-    refunds_before: int = 0  # the number of Orderwright's own refunds when its latest status was recorded
+    refunds_before: int = 0  # the number of Orderwright's latest refund when this one's latest status was recorded
     at: datetime | None = None  # when that status was recorded
 
 
@@ -744,7 +744,7 @@ def _apply_external_refund(payment: Payment, event: events.RefundedExternally | 
         of_rejected=of_rejected,
         unsent=unsent,
         at=event.at,
-        refunds_before=len(payment.refunds),
+        refunds_before=max(payment.refunds, default=0),
     )
     return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
 

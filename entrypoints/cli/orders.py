@@ -169,13 +169,12 @@ def show(
 
 
 def _refund_rows(order: "OrderDetail") -> list[dict[str, Any]]:
-    rows = []
-    for number, refund in sorted(order.view.payment.refunds.items()):
-        states = sorted({share.state for share in refund.shares.values()})
-        rows.append(
-            {"number": number, "amount": format_money(refund.amount(), order.summary.currency), "state": states}
-        )
-    return rows
+    from orderwright.domain.process.payments.approved_refunds import statuses
+
+    return [
+        {"number": number, "amount": format_money(amount, order.summary.currency), "state": states}
+        for number, amount, states in statuses(order.view)
+    ]
 
 
 def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:

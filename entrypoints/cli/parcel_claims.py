@@ -80,6 +80,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     fee: settlement.Fee = None,
     shipping: settlement.Shipping = False,
     order_fees: settlement.OrderFees = False,
+    outside_gateway: settlement.OutsideGateway = False,
     earlier_refunds: settlement.Earlier = None,
     note: Note = "",
 ) -> int:
@@ -91,6 +92,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
         resolution=Resolution.REFUND,
         shipping=shipping,
         order_fees=order_fees,
+        outside_gateway=outside_gateway,
         **claim.arguments(),
         earlier_refunds=earlier_refunds,
         note=parse_note(note),

@@ -5,9 +5,11 @@ from typing import Annotated
 import typer
 
 from orderwright.domain.payment.events import RefundReason
+from orderwright.domain.returns.events import EarlierRefunds
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, report
 
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
@@ -33,6 +35,8 @@ def refund(  # noqa: PLR0913 - one parameter per option
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="refund everything that can still be refunded")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
+    earlier_refunds: Earlier = None,
+    outside_gateway: OutsideGateway = False,
     note: Note = "",
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
@@ -47,7 +51,16 @@ def refund(  # noqa: PLR0913 - one parameter per option
         minor_units = (
             None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
         )
-        request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
+        request = RefundOrder(
+            order_id,
+            lines=lines,
+            shipping=shipping,
+            amount=minor_units,
+            reason=reason,
+            note=note,
+            earlier_refunds=earlier_refunds,
+            outside_gateway=outside_gateway,
+        )
         result = apply(cli, runtime, request)
     return report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
 
@@ -60,10 +73,29 @@ def withdraw(
     number: Annotated[int, typer.Argument(metavar="REFUND", help="refund number, as shown by `orders show`", min=1)],
     note: Note = "",
 ) -> int:
-    """Cancel the part of a refund that the payment gateway has not paid to the customer."""
+    """Cancel the part of a refund that is not paid yet, at the payment gateway or outside it."""
     from orderwright.application.payments.refund_commands import WithdrawRefund
 
     return execute(cli, WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note)))
+
+
+@command(app, "decide", options=WRITE_OPTIONS)
+def decide(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    item: Annotated[str, typer.Argument(metavar="ITEM", help="the item's key, as shown by `attention list`")],
+    earlier_refunds: Annotated[
+        EarlierRefunds, typer.Option(help="`deduct` pays only the difference; `ignore` pays the whole amount")
+    ],
+    note: Note = "",
+) -> int:
+    """Answer a needs-attention item that asks whether an earlier refund was for the same goods."""
+    from orderwright.application.payments.refund_commands import DecideRefund
+
+    return execute(
+        cli, DecideRefund(checked_id(order_id), item=item, earlier_refunds=earlier_refunds, note=parse_note(note))
+    )
 
 
 @command(app, "refund-failed", options=WRITE_OPTIONS)

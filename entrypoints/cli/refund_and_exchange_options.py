@@ -23,6 +23,12 @@ Fee = Annotated[
 ]
 Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
 OrderFees = Annotated[bool, typer.Option("--order-fees", help="also refund the order's fees, such as gift wrapping")]
+OutsideGateway = Annotated[
+    bool,
+    typer.Option(
+        "--outside-gateway", help="list the refund as money owed, which you repay yourself, for example as store credit"
+    ),
+]
 Skus = Annotated[
     list[str] | None,
     typer.Option(
@@ -63,6 +69,7 @@ class Options:
     fee: Fee = None
     shipping: Shipping = False
     order_fees: OrderFees = False
+    outside_gateway: OutsideGateway = False
     sku: Skus = None
     ship_to: ShipTo = None
     replacement_id: ReplacementId = ""
@@ -79,6 +86,7 @@ class Options:
             "resolution": chosen[0] if chosen else None,
             "shipping": self.shipping,
             "order_fees": self.order_fees,
+            "outside_gateway": self.outside_gateway,
             "skus": parse_skus(self.sku),
             "address": read_address(self.ship_to),
             "replacement_id": self.replacement_id,

@@ -50,6 +50,7 @@ SENTENCES = {
     "complete_step": "the outcome of the step {was} recorded",
     "contact": "the contact information {was} changed",
     "delivery": "the outcome of {parcel} {was} recorded",
+    "decide-refund": "the answer about earlier refunds {was} recorded",
     "dismiss": "the problem {was} dismissed",
     "edit": "the edit {was} requested",
     "expect": "the expected delivery {was} recorded",

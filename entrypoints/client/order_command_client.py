@@ -17,6 +17,7 @@ from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
+from orderwright.domain.returns.events import EarlierRefunds
 from orderwright.entrypoints.client.redirection import Redirection
 
 if TYPE_CHECKING:
@@ -163,6 +164,7 @@ class OrderDesk:
         reason: str = "goodwill",
         note: str = "",
         key: str = "",
+        earlier_refunds: str | None = None,
     ) -> bool:
         """Request a refund, which a worker then sends to the payment gateway.
 
@@ -174,6 +176,7 @@ class OrderDesk:
             shipping: Refund the shipping cost, alone or with `lines`.
             amount: An amount in minor units, instead of `lines` and `shipping`.
             reason: A `RefundReason` value.
+            earlier_refunds: Whether to `deduct` or `ignore` money that went back without naming goods.
             note: An explanation, stored in the order's history.
             key: An idempotency key. Repeating the request with the same key has no effect.
 
@@ -185,7 +188,13 @@ class OrderDesk:
             StoreUnavailable: The database did not respond. Retry with the same key.
         """
         command = RefundOrder(
-            order_id, lines=lines, shipping=shipping, amount=amount, reason=one_of(RefundReason, reason), note=note
+            order_id,
+            lines=lines,
+            shipping=shipping,
+            amount=amount,
+            reason=one_of(RefundReason, reason),
+            note=note,
+            earlier_refunds=one_of(EarlierRefunds, earlier_refunds, "earlier_refunds") if earlier_refunds else None,
         )
         return self.execute(command, key=key).applied
 

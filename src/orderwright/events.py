@@ -129,9 +129,11 @@ from orderwright.domain.personal import Sealed as Sealed
 from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
 from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
+from orderwright.domain.process.core.events import EarlierRefundsDecided as EarlierRefundsDecided
 from orderwright.domain.process.core.events import EmailResendRequested as EmailResendRequested
 from orderwright.domain.process.core.events import MoneyOwedSettled as MoneyOwedSettled
 from orderwright.domain.process.core.events import OutsideRefundApproved as OutsideRefundApproved
+from orderwright.domain.process.core.events import OutsideRefundWithdrawn as OutsideRefundWithdrawn
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
 from orderwright.domain.process.core.events import RecoveryRequested as RecoveryRequested
 from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived

@@ -207,6 +207,9 @@ _COMMANDS = {
     ActionName.REFUND_AMOUNT: lambda order, action, _: c.RefundOrder(order, amount=action.amount.amount),
     ActionName.REFUND_UNITS: lambda order, action, _: c.RefundOrder(order, lines=_lines(action), reason=action.reason),
     ActionName.REFUND_ALL: lambda order, *_: c.RefundOrder(order),
+    ActionName.DECIDE_REFUND: lambda order, action, _: c.DecideRefund(
+        order, item=action.item, earlier_refunds=action.earlier_refunds
+    ),
     ActionName.WITHDRAW_REFUND: _by_number(WithdrawRefund),
     ActionName.REPEAT_EDIT: lambda _, action, facts: facts.lost_edit(action),
     ActionName.ACCEPT_SHOP_LINES: lambda order, action, _: AcceptShopLines(

@@ -30,6 +30,7 @@ from orderwright.domain.process.payments import attention as payments
 from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.payments.expiry import expiry_items
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.payments.refund_attention import deducted_refund_items
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.returns import attention as returns
 from orderwright.domain.process.returns import compensation_advice, shop_attention
@@ -101,7 +102,7 @@ def order_rules() -> tuple[Rule, ...]:
         shipping.surplus_items,
         _check_items,
         payments.shortfall_items,
-        payments.deducted_refund_items,
+        deducted_refund_items,
         payments.dispute_items,
         payments.payment_check_items,
         expiry_items,

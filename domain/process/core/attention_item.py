@@ -40,6 +40,7 @@ class ActionName(StrEnum):
     REFUND_UNITS = auto()  # only in items that earlier releases stored
     REFUND_ALL = auto()
     WITHDRAW_REFUND = auto()
+    DECIDE_REFUND = auto()
     REVIEW_FAILED_REFUNDS = auto()
     REPORT_SHIPPED = auto()
     UNPACK_PARCEL = auto()
@@ -313,6 +314,7 @@ _COMMANDS = {
     ActionName.REFUND_UNITS: "payments refund {order} {lines} --reason {reason}",
     ActionName.REFUND_ALL: "payments refund {order} --all",
     ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
+    ActionName.DECIDE_REFUND: "payments decide {order} {item} {earlier}",
     ActionName.REVIEW_FAILED_REFUNDS: "dlq list {order_filter} step=refund",
     ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY {tracking}",
     ActionName.UNPACK_PARCEL: "parcels unpack {order} {parcel_option}",

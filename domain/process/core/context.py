@@ -16,6 +16,7 @@ from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Recipe
+from orderwright.domain.process.core.events import ProcessEvent
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
@@ -26,6 +27,7 @@ from orderwright.domain.streams import (
     order_id_of,
     order_stream,
     payment_stream,
+    process_stream,
     returns_stream,
     stock_stream,
     warehouse_and_sku,
@@ -202,6 +204,10 @@ def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.Fulfill
 def on_box(view: OrderView, number: int, *commands: fulfillments.FulfillmentCommand) -> Changes:
     """Apply commands to the parcel and to all others that left in the same box."""
     return tuple(change for part in view.same_box(number) for change in on_fulfillment(view, part, *commands))
+
+
+def on_process(view: OrderView, *events: ProcessEvent) -> Changes:
+    return ((process_stream(view.order_id), events),)
 
 
 def on_returns(view: OrderView, *commands: returns.ReturnCommand) -> Changes:

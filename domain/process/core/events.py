@@ -13,6 +13,7 @@ from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.shop_connection import ShopEvent
+from orderwright.domain.returns.events import EarlierRefunds
 from orderwright.domain.stored_text import stored_text
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units
@@ -229,11 +230,14 @@ class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 
 
 class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
-    """A refund exceeded what the payment gateway collected, so an operator must refund `amount` another way.
+    """A refund was approved, and an operator must pay `amount` of it outside the payment gateway.
 
     This happens if the customer paid by gift card or through a marketplace, for example. `units` and `shipping` are
     what the whole refund covers. `refund` is the number of the accompanying gateway refund, or 0 if there is none.
+    `by_choice` means that staff chose to repay it themselves, for example as store credit.
     """
+
+    SCHEMA = 2
 
     amount: Money
     refund: int
@@ -243,9 +247,51 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
+    by_choice: bool = False
 
     def _summary(self) -> str:
         return Text(self.amount, f" to be refunded outside the gateway, reason {self.reason}")
+
+
+class OutsideRefundWithdrawn(TimelineEvent, frozen=True, kw_only=True):
+    """An operator withdrew `amount` of the refund with this `number`, which was to be paid outside the gateway."""
+
+    number: int
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text("refund of ", self.amount, " outside the gateway withdrawn")
+
+
+class EarlierRefundsDecided(TimelineEvent, frozen=True, kw_only=True):
+    """An operator decided whether `amount`, which the customer had got back earlier, was for the same goods.
+
+    `number` is the refund that the answer is for, or 0 for the settlement of a return and for a cancellation. `item` is
+    the key of the needs-attention item that asked, if any. If a waiting refund was withdrawn, `successor` is the number
+    of the refund that pays the difference.
+
+    `deducted` and `deducted_external` now count as paid for that refund's goods; see `ReturnCredited`, which holds them
+    for a settlement. If nothing was left to approve, `units` and `shipping` record what the refund covers.
+    """
+
+    answer: EarlierRefunds
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+    number: int = 0
+    item: str = ""
+    successor: int = 0
+    deducted: int = 0
+    deducted_external: int = 0
+    units: tuple[Units, ...] = ()
+    shipping: int = 0
+
+    def _summary(self) -> str:
+        return "earlier refunds deducted" if self.answer is EarlierRefunds.DEDUCT else "earlier refunds not deducted"
 
 
 class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -313,6 +359,8 @@ ProcessEvent = (
     | AttentionDismissed
     | CommentAdded
     | OutsideRefundApproved
+    | OutsideRefundWithdrawn
+    | EarlierRefundsDecided
     | MoneyOwedSettled
     | ShopChangeDetected
     | RecoveryRequested

@@ -67,6 +67,8 @@ class Process(Struct, frozen=True, kw_only=True):
     dismissed: frozenset[str] = frozenset()  # the keys of dismissed needs-attention items
     shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
     outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()  # refunds that the gateway cannot pay
+    outside_withdrawals: tuple[process_events.OutsideRefundWithdrawn, ...] = ()
+    refund_decisions: tuple[process_events.EarlierRefundsDecided, ...] = ()
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     settled_by_connector: int = 0  # the part of `settled` that a connected shop has refunded or will never collect
     repayments: tuple[process_events.MoneyOwedSettled, ...] = ()  # the events that `settled` adds up
@@ -228,6 +230,10 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             return replace(process, shop_changes=(*process.shop_changes, event))
         case process_events.OutsideRefundApproved():
             return replace(process, outside_refunds=(*process.outside_refunds, event))
+        case process_events.OutsideRefundWithdrawn():
+            return replace(process, outside_withdrawals=(*process.outside_withdrawals, event))
+        case process_events.EarlierRefundsDecided():
+            return replace(process, refund_decisions=(*process.refund_decisions, event))
         case process_events.MoneyOwedSettled():
             return _apply_settlement(process, event)
         case process_events.RecoveryRequested():

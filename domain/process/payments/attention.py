@@ -10,14 +10,16 @@ from msgspec.structs import replace
 
 from orderwright.domain.outside import UNVERIFIED
 from orderwright.domain.payment import failed_refunds
-from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import fraud_alerts
-from orderwright.domain.process.payments.balance import balance, gateway_account, outside_account
-from orderwright.domain.process.payments.earlier_refunds import deducted_from_cancellations
+from orderwright.domain.process.payments.balance import balance, outside_account
+from orderwright.domain.process.payments.earlier_refunds import (
+    is_repeated_at_provider,
+    open_questions,
+)
 from orderwright.domain.process.payments.refund_attention import wait_for_payment
-from orderwright.domain.process.payments.refund_limits import refund_limit, refundable_for_shipped
-from orderwright.domain.process.payments.repeated_refunds import is_cancelled_price
+from orderwright.domain.process.payments.refund_limits import refundable_for_shipped
 from orderwright.domain.text import Text
 
 
@@ -26,7 +28,9 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
     if not (view.payment.external_refunds or view.payment.disputes):
         return
     money = balance(view)
-    if money.shortfall:
+    waiting = [asked for asked in open_questions(view) if asked.number and is_repeated_at_provider(view, asked.number)]
+    in_question = max((asked.question.amount for asked in waiting), default=0)  # the refund's item asks about it
+    if money.shortfall > in_question:
         amount = view.money(money.shortfall)
         key = f"shortfall-{money.shortfall}"
         cause = "lost in a dispute" if money.lost else "refunded at the provider"
@@ -46,34 +50,6 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
             actions=(dismiss_action(view, key),),
             amount=amount,
         )
-
-
-def deducted_refund_items(view: OrderView) -> Iterator[Item]:
-    """Ask about a refund at the provider that has reduced the refund for cancelled goods, but does not have their price."""
-    if not (view.order.cancelled and view.payment.external_refunds) or view.payment.disputes:
-        return
-    amount = view.money(deducted_from_cancellations(view))
-    if not amount.amount or is_cancelled_price(view, gateway_account(view).unexplained):
-        return
-    key = f"deducted-{amount.amount}"
-    if amount.amount > refund_limit(view) - balance(view).to_refund:  # the payment does not cover both
-        return
-    refund = Action(
-        ActionName.REFUND_AMOUNT, view.order_id, amount=amount, when=Condition.UNRELATED_REFUND, then_dismiss=True
-    )
-    advice, actions = wait_for_payment(view) or (
-        "If it was for something else, refund that amount, unless you already have. Then dismiss this item.",
-        (dismiss_action(view, key), refund),
-    )
-    yield Item(
-        kind=Kind.PAYMENT_CHECK,
-        key=key,
-        tag=Text(amount, " may be owed"),
-        problem=Text(amount, " of a refund at the provider counts as the refund for cancelled goods"),
-        action=advice,
-        actions=actions,
-        amount=amount,
-    )
 
 
 def dispute_items(view: OrderView) -> Iterator[Item]:

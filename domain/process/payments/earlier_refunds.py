@@ -1,19 +1,256 @@
-"""Calculate the money that went back for unknown goods, which a later refund can deduct."""
+"""Ask staff whether to deduct or ignore earlier refunds, wherever the same goods could be refunded twice.
 
-from orderwright.domain.process.core.order_view import OrderView
+A refund by amount, a refund at the provider or in a shop, and a lost dispute do not say which goods they were for. Only
+a person knows. Each path describes that money in a `Question`, and `ask` turns the answer into a deduction.
+
+| When the doubt arises | How staff are asked |
+|---|---|
+| Staff refund goods, or settle a return or a claim | The command is refused until it has an answer |
+| A refund at the provider becomes known while a refund is unsent | The refund waits, and `open_questions` lists it |
+| A refund by amount resembles the refund for cancelled goods | The later one waits, and `open_questions` lists it |
+| A refund at the provider has reduced the refund for cancelled goods | `open_questions` lists the amount |
+
+`EarlierRefundsDecided` records the answer. A waiting refund is a dead letter, so its retry also means "ignore". Amounts
+are in minor units.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.payment import RefundReason
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.payments import capture_amounts as values
-from orderwright.domain.process.payments.approved_refunds import approved_refunds
-from orderwright.domain.process.payments.balance import gateway_account, reductions_by_amount, surplus_funds
+from orderwright.domain.process.payments import similar_amounts
+from orderwright.domain.process.payments.approved_refunds import Deduction, approved_refunds, deductions
+from orderwright.domain.process.payments.balance import (
+    balance,
+    gateway_account,
+    outside_account,
+    reductions_by_amount,
+    surplus_funds,
+)
+from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
+from orderwright.domain.process.payments.refund_limits import refund_limit
+from orderwright.domain.returns import EarlierRefunds
+from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Money, Units, by_line
+
+
+class Question(Struct, frozen=True, kw_only=True):
+    """What the customer already got back that may be for the same goods. It is false if there is nothing to ask."""
+
+    amount: int = 0  # it names no goods
+    units: tuple[Units, ...] = ()  # they were refunded outside a return
+    for_cancelled: int = 0  # the refunds for cancelled goods, if the new refund resembles them
+    in_shop: ShopChange | None = None  # it suggests a refund of an unknown amount
+
+    def __bool__(self) -> bool:
+        return bool(self.amount or self.units or self.for_cancelled or self.in_shop)
+
+    def describe(self, view: OrderView) -> str:
+        found = [format_units(self.units)] if self.units else []
+        if self.amount:
+            found.append(Text(view.money(self.amount)))
+        if self.for_cancelled:
+            found.append(Text(view.money(self.for_cancelled), " for cancelled goods"))
+        if self.in_shop:
+            found.append("an unknown amount in the shop, which cannot be deducted")
+        return join(" and ", found)
+
+
+class OpenQuestion(Struct, frozen=True, kw_only=True):
+    """A question on the needs-attention list. The customer gets `due` if staff ignore the earlier refunds."""
+
+    key: str
+    question: Question
+    due: int
+    number: int = 0  # the waiting refund, or 0 if a cancellation has already deducted the money
+
+
+def ask(view: OrderView, question: Question, answer: EarlierRefunds | None, *, due: int = 0) -> int:
+    """Return what the answer deducts from `due`. Raises `CommandRefused` if the question needs another answer."""
+    if not question or answer is EarlierRefunds.IGNORE:
+        return 0
+    if question.in_shop and not (question.units or question.amount):
+        raise CommandRefused(
+            f"the order was {question.in_shop.label} in the shop, but the refunded amount is unknown. If the shop "
+            "already refunded these goods, give no refund here. Otherwise, choose 'ignore' to refund or replace "
+            "the goods in full",
+            field="earlier_refunds",
+            code="earlier_refund",
+        )
+    if answer is None:
+        raise CommandRefused(
+            Text(
+                "the customer already got money back or was promised it (",
+                question.describe(view),
+                "). If the earlier refund covered the same goods, choose 'deduct' to subtract that refund from "
+                "what the customer gets now. Otherwise, choose 'ignore' to refund or replace the goods in full",
+            ),
+            field="earlier_refunds",
+            code="earlier_refund",
+        )
+    if question.for_cancelled:  # those goods are refunded at their exact price, so no difference is due
+        return due
+    return min(due, question.amount)
+
+
+def by_source(view: OrderView, amount: int) -> Deduction:
+    """Deduct up to `amount`, first from the money that went back at the provider."""
+    external = view.placed.round_down(min(amount, refunded_at_provider(view)))
+    own = view.placed.round_down(min(amount - external, refunded_by_amount(view)))
+    return Deduction(own, external)
+
+
+# --- the questions ---
+
+
+def about_goods(view: OrderView) -> Question:
+    """Return the question for a refund of order lines."""
+    return Question(amount=unitemized(view), in_shop=refunded_in_shop(view))
+
+
+def about_amount(view: OrderView, amount: int, reason: RefundReason) -> Question:
+    """Return the question for a refund by amount, which arises only if it resembles that for cancelled goods."""
+    if amount <= 0 or reason not in {RefundReason.NOT_SENT, RefundReason.GOODWILL}:
+        return Question()
+    refunds = _for_cancelled_goods(view)
+    return Question(for_cancelled=sum(refunds) if similar_amounts.resembles_cancellation(view, amount, refunds) else 0)
+
+
+def about_automatic_refund(view: OrderView, due: Money) -> Question:
+    """Return the question for a worker's refund, which arises only if a refund by amount resembles it."""
+    return Question(amount=similar_amounts.possibly_paid_by_staff(view, due))
+
+
+def open_questions(view: OrderView) -> Iterator[OpenQuestion]:
+    """Yield the questions that arose when no person was there to answer them."""
+    for number in view.payment.refunds:
+        if waiting := about_waiting_refund(view, number):
+            yield waiting
+    if deducted := _about_cancellations(view):
+        yield deducted
+
+
+def about_waiting_refund(view: OrderView, number: int) -> OpenQuestion | None:
+    """Return the question for which a refund waits. A doubt about a restore comes first, and has its own item."""
+    refund = view.payment.refunds[number]
+    jobs = waiting_jobs(view, number)
+    if not jobs or any(reason_to_confirm(view, job) for job in jobs) or refund.currency() != view.placed.total.currency:
+        return None
+    if not refund.may_repeat:
+        later = [each for each in view.payment.external_refunds.values() if number in each.unsent and not each.failed]
+        question = Question(amount=min(sum(each.amount.amount for each in later), refunded_at_provider(view)))
+    elif refund.automatic:
+        question = Question(amount=refund.may_repeat)
+    else:
+        question = Question(for_cancelled=sum(_for_cancelled_goods(view)) or refund.may_repeat)
+    due = refund.amount_in("owed", "refused", "bounced")
+    return OpenQuestion(key=f"refund-{number}", question=question, due=due, number=number)
+
+
+def waiting_jobs(view: OrderView, number: int) -> list[LocalJobKey]:
+    shares = view.payment.refunds[number].shares
+    jobs = [(Step.REFUND, fulfillment_number(parcel), share.ordinal) for parcel, share in shares.items()]
+    return [job for job in jobs if awaits_decision(view, job)]
+
+
+def is_repeated_at_provider(view: OrderView, number: int) -> bool:
+    """Return whether a refund at the provider became known while this one was unsent, and may be for the same goods.
+
+    An automatic refund is in doubt only if both together are too much. A refund by staff is in doubt whenever the
+    provider would pay it, and stays so until staff decide. If the provider rejects it, the other refund counts toward it.
+    """
+    payment = view.payment
+    has_later_refund = any(
+        number in refund.unsent and not refund.failed and reference not in payment.recovered_refunds
+        for reference, refund in payment.external_refunds.items()
+    )
+    if not has_later_refund:
+        return False
+    gateway = gateway_account(view)
+    if payment.refunds[number].automatic:
+        return surplus_funds(view, gateway, values.value_not_cancelled(view).amount) < 0
+    unstarted = {share.ordinal for share in payment.refunds[number].shares.values() if not share.tries}
+    is_waiting = any(step is Step.REFUND and ordinal in unstarted for step, _, ordinal in view.process.failed)
+    return is_waiting or gateway.held >= 0
+
+
+def awaits_decision(view: OrderView, job: LocalJobKey) -> bool:
+    """Return whether the job pays a refund that may repeat another, and staff have not decided yet."""
+    step, _, ordinal = job
+    if step is not Step.REFUND or job in view.process.recovery.confirmed:
+        return False
+    for number, _, share in view.payment.shares():
+        if share.ordinal == ordinal and share.state == "owed" and not share.tries:
+            if any(decision.item and decision.number == number for decision in view.process.refund_decisions):
+                return False
+            return view.payment.refunds[number].may_repeat > 0 or is_repeated_at_provider(view, number)
+    return False
+
+
+def _about_cancellations(view: OrderView) -> OpenQuestion | None:
+    """Ask about a refund at the provider that has reduced the refund for cancelled goods, but does not have their price."""
+    if not (view.order.cancelled and view.payment.external_refunds) or view.payment.disputes:
+        return None
+    total = _deducted_from_cancellations(view)
+    key = f"deducted-{total}"
+    answered = [each for each in view.process.refund_decisions if each.item and not each.number]
+    amount = total - sum(decision.amount.amount for decision in answered)
+    if amount <= 0 or key in view.process.dismissed:
+        return None
+    if similar_amounts.is_cancelled_price(view, gateway_account(view).unexplained):
+        return None
+    if amount > refund_limit(view) - balance(view).to_refund:  # the payment does not cover both
+        return None
+    return OpenQuestion(key=key, question=Question(amount=amount), due=amount)
+
+
+def _for_cancelled_goods(view: OrderView) -> list[int]:
+    """Return what has gone back or is owed for cancelled goods: each automatic refund, and the outside money."""
+    automatic = [refund.amount() for refund in view.payment.refunds.values() if refund.automatic]
+    return [*automatic, outside_account(view).unused]
+
+
+# --- the money that went back for unknown goods ---
+
+
+def refunded_by_line(view: OrderView) -> Counter[int]:
+    """Return the quantities, by line number, that were refunded outside a return and that no return has deducted."""
+    credited = by_line(units for credit in view.returns.credits for units in credit.units)
+    deducted = by_line(units for settled in view.returns.settlements() for units in settled.already_refunded)
+    refunded = by_line(units for refund in approved_refunds(view) for units in refund.units)
+    return refunded - credited - deducted
+
+
+def unitemized(view: OrderView) -> int:
+    """Return all minor units that the customer got back without a record of the goods that they were for."""
+    return refunded_by_amount(view) + refunded_at_provider(view)
+
+
+def refunded_in_shop(view: OrderView) -> ShopChange | None:
+    """Return the latest imported change that suggests a refund in the shop. Its amount is not known."""
+    for event in reversed(view.process.shop_changes):
+        if event.change.suggests_refund:
+            return event.change
+    return None
 
 
 def refunded_by_amount(view: OrderView) -> int:
-    """Return what staff or a connected shop refunded without naming goods, and no return has deducted."""
+    """Return what staff or a connected shop refunded without naming goods, and nothing has deducted."""
     gateway = gateway_account(view)
     total = max(0, reductions_by_amount(view, gateway.received - gateway.unexplained))
     total += sum(item.outside for item in approved_refunds(view) if not (item.units or item.shipping))
     total += view.process.settled.get("external_refund", 0)  # failed at the provider, then paid in another way
     total += view.process.shop.unexplained_refunds()
-    return max(0, total - sum(credit.deducted for credit in view.returns.credits))
+    return max(0, total - deductions(view).own)
 
 
 def refunded_at_provider(view: OrderView) -> int:
@@ -24,7 +261,7 @@ def refunded_at_provider(view: OrderView) -> int:
     return max(0, min(gateway.unexplained, -surplus_funds(view, gateway, values.value_not_cancelled(view).amount)))
 
 
-def deducted_from_cancellations(view: OrderView) -> int:
+def _deducted_from_cancellations(view: OrderView) -> int:
     """Return the `unexplained` money that took the place of a refund for cancelled goods."""
     gateway = gateway_account(view)
     ordered = values.value_ordered(view)

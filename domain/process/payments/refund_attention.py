@@ -6,11 +6,25 @@ from msgspec.structs import replace
 
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment import failed_refunds
-from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
+from orderwright.domain.process.core.attention_item import (
+    Action,
+    ActionName,
+    Advice,
+    Condition,
+    Item,
+    Kind,
+    dismiss_action,
+)
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.earlier_refunds import (
+    OpenQuestion,
+    about_waiting_refund,
+    ask,
+    open_questions,
+)
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision, is_repeated_at_provider
+from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money
@@ -30,12 +44,11 @@ def unpaid_refund_items(view: OrderView) -> Iterator[Item]:
             continue
         first, *others = [share.amount for share in owed.values()]
         unpaid = sum(others, first)
-        awaits_confirmation = any(reason_to_confirm(view, job) for job in jobs.values())
-        if awaits_confirmation:
+        if any(reason_to_confirm(view, job) for job in jobs.values()):
             yield _unconfirmed_refund(view, number, unpaid)
             continue
-        if any(awaits_decision(view, job) for job in jobs.values()):
-            yield _possibly_repeated_refund(view, number, unpaid)
+        if waiting := about_waiting_refund(view, number):
+            yield _question_item(view, waiting)
             continue
         replaced = min(unpaid.amount, failed_refunds.covered(view.payment, unpaid.currency)[number])
         amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
@@ -56,6 +69,11 @@ def unpaid_refund_items(view: OrderView) -> Iterator[Item]:
             amount=amount,
             debt=number,
         )
+
+
+def deducted_refund_items(view: OrderView) -> Iterator[Item]:
+    """Yield the question about earlier refunds for which no refund waits."""
+    return (_question_item(view, asked) for asked in open_questions(view) if not asked.number)
 
 
 def wait_for_payment(view: OrderView) -> Advice | None:
@@ -84,27 +102,40 @@ def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:
     )
 
 
-def _possibly_repeated_refund(view: OrderView, number: int, amount: Money) -> Item:
-    refund = view.payment.refunds[number]
-    problem = Text(
-        f"Refund {number} of ", amount, " is not sent, because Orderwright has refunded as much for cancelled goods"
+def _question_item(view: OrderView, asked: OpenQuestion) -> Item:
+    """Ask whether to deduct or ignore earlier refunds, and say what each answer pays."""
+    due = view.money(asked.due)
+    rest = asked.due - ask(view, asked.question, EarlierRefunds.DEDUCT, due=asked.due)
+    deduct = Action(ActionName.DECIDE_REFUND, view.order_id, item=asked.key, earlier_refunds=EarlierRefunds.DEDUCT)
+    ignore = replace(deduct, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
+    actions: tuple[Action, ...] = (deduct, ignore)
+    advice: str = Text(
+        "If that was for the same goods, deduct it, and the customer gets ",
+        view.money(rest) if rest else "nothing",
+        " more. Otherwise ignore it, and the customer gets ",
+        due,
+        ".",
     )
-    advice = "If both refunds are for the same goods, withdraw this one. Otherwise retry its failed step."
-    if is_repeated_at_provider(view, number):
-        problem = Text(f"Refund {number} of ", amount, " is not sent, because staff have also refunded at the provider")
-    elif refund.automatic:
+    if asked.number:
+        earlier = asked.question.describe(view) or "money that already counts toward other goods"
         problem = Text(
-            f"Refund {number} of ",
-            amount,
-            " for cancelled goods is not sent, because an earlier refund by staff may have paid ",
-            view.money(refund.may_repeat),
-            " of it",
+            f"Refund {asked.number} of ", due, " is not sent, because the customer already got back ", earlier
         )
-    if 0 < refund.may_repeat < amount.amount:
-        advice += " After a withdrawal, Orderwright refunds the difference."
-    item = _unconfirmed_refund(view, number, amount)
-    advice, actions = wait_for_payment(view) or (advice, item.actions)
-    return replace(item, problem=problem, action=advice, actions=actions)
+    else:
+        problem = Text(due, " of a refund at the provider counts as the refund for cancelled goods")
+        advice = Text(advice, " If you have already refunded that amount, dismiss this item.")
+        actions += (dismiss_action(view, asked.key),)
+    advice, actions = wait_for_payment(view) or (advice, actions)
+    return Item(
+        kind=Kind.MONEY_OWED if asked.number else Kind.PAYMENT_CHECK,
+        key=asked.key,
+        tag=Text(due, " may be owed"),
+        problem=problem,
+        action=advice,
+        actions=actions,
+        amount=due,
+        debt=asked.number or None,
+    )
 
 
 def _failed_refund_advice(view: OrderView, settle: Action, number: int, *, is_replaced: bool) -> Advice:

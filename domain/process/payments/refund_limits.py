@@ -1,8 +1,12 @@
 """Calculate the most that staff can refund, in minor units."""
 
+from typing import NamedTuple
+
+from orderwright.domain.payment import RefundReason
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import capture_amounts as values
 from orderwright.domain.process.payments import uncollected_cash
+from orderwright.domain.process.payments.approved_refunds import approved_refunds
 from orderwright.domain.process.payments.balance import (
     automatic_refund,
     gateway_account,
@@ -12,6 +16,39 @@ from orderwright.domain.process.payments.balance import (
     surplus_funds,
     to_charge,
 )
+
+FOR_SHIPPED_GOODS = frozenset({RefundReason.RETURNED, RefundReason.DAMAGED, RefundReason.LOST})
+
+
+class Limit(NamedTuple):
+    """What each account can still give back."""
+
+    gateway: int
+    outside: int
+
+    @property
+    def total(self) -> int:
+        return self.gateway + self.outside
+
+
+def order_limit(view: OrderView, *, shipped_only: bool = False) -> Limit:
+    """Return the limit of every refund that staff approve. `shipped_only` leaves the money for unshipped goods."""
+    account = outside_account(view)
+    outside = (
+        view.placed.settled_elsewhere() - account.debt - account.uncollected - view.process.shop.unexplained_refunds()
+    )
+    outside += min(0, gateway_account(view).held)  # the gateway has returned more than it received
+    if not shipped_only:
+        return Limit(refund_limit(view), max(0, outside))
+    for_shipped = refundable_outside(view) + _granted_before_shipping(view)
+    return Limit(refundable_for_shipped(view), max(0, min(outside, for_shipped)))
+
+
+def _granted_before_shipping(view: OrderView) -> int:
+    """Return the outside parts of the refunds by amount that cannot have been for shipped goods."""
+    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at]
+    by_amount = [refund for refund in approved_refunds(view) if not (refund.units or refund.shipping)]
+    return sum(refund.outside for refund in by_amount if all(refund.at < left_at for left_at in departures))
 
 
 def refund_limit(view: OrderView) -> int:

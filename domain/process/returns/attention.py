@@ -12,6 +12,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, C
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import uncollected_cash
 from orderwright.domain.process.payments.refund_attention import wait_for_payment
+from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import (
     compensation_advice,
     eligibility,
@@ -20,7 +21,6 @@ from orderwright.domain.process.returns import (
     refund_coverage,
     shop_attention,
 )
-from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.process.shipping.goods_checks import charged_but_lacking
 from orderwright.domain.returns import ParcelProblem, ReturnStatus
 from orderwright.domain.stored_text import stored_text
@@ -84,7 +84,7 @@ def kept_charges_items(view: OrderView) -> Iterator[Item]:
     is_all_lost = all(parcel.undelivered == "lost" for parcel in eligibility.shipped_parcels(view).values())
     if not (is_all_lost and order_charges.are_last_goods(view, Counter())):
         return
-    amount = view.money(left_to_refund(view))
+    amount = view.money(refundable_amount(view))
     if 0 < amount.amount <= sum(order_charges.not_refunded(view)):
         refund = Action(ActionName.REFUND_ALL, view.order_id)
         advice = "Refund that amount, or dismiss this item."

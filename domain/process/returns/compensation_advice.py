@@ -17,17 +17,11 @@ from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import earlier_refunds
 from orderwright.domain.process.payments.refund_attention import wait_for_payment
-from orderwright.domain.process.payments.refunds import refundable_units, refunded_units
-from orderwright.domain.process.returns import (
-    earlier_refunds,
-    eligibility,
-    found_parcels,
-    order_charges,
-    refund_coverage,
-)
+from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units, refunded_units
+from orderwright.domain.process.returns import eligibility, found_parcels, order_charges, refund_coverage
 from orderwright.domain.process.returns.replacement import priced_quantities
-from orderwright.domain.process.returns.settlement import left_to_refund
 from orderwright.domain.process.shipping.goods_checks import charged_but_lacking
 from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.streams import fulfillment_id
@@ -218,7 +212,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
     if wait := wait_for_payment(paid):
         return wait
     is_paid_back = refund_coverage.covers_all_goods(paid, since)
-    if is_paid_back and since and not left_to_refund(paid):
+    if is_paid_back and since and not refundable_amount(paid):
         return f"{_ALL_PAID_BACK} Close this item without a refund.", (close,)
     refund_in_full = replace(refund, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
     resend_in_full = replace(resend, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
@@ -238,7 +232,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         if is_paid_back:
             return f"{_ALL_PAID_BACK} Deduct that, so that only any rest is refunded.", (deduct,)
         value = refund_coverage.goods_value(paid, priced_quantities(view, quantities))
-        if refund.shipping or refund.order_fees or value > left_to_refund(paid):  # the payment cannot cover both
+        if refund.shipping or refund.order_fees or value > refundable_amount(paid):  # the payment cannot cover both
             refund_in_full = replace(deduct, when=Condition.UNRELATED_REFUND)
         return f"{words} {_DEDUCT}", (deduct, refund_in_full, resend_in_full)
     if earlier_refunds.refunded_in_shop(paid):

@@ -15,12 +15,13 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import Changes, on_returns
+from orderwright.domain.process.core.context import Changes, on_process, on_returns
+from orderwright.domain.process.core.events import EarlierRefundsDecided
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.payments import lost_refunds, refunds, uncollected_cash
-from orderwright.domain.process.payments.balance import balance
-from orderwright.domain.process.payments.earlier_refunds import refunded_at_provider, refunded_by_amount
-from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
+from orderwright.domain.process.payments import earlier_refunds, lost_refunds, refunds, uncollected_cash
+from orderwright.domain.process.payments.approved_refunds import Deduction
+from orderwright.domain.process.payments.earlier_refunds import Question, refunded_at_provider
+from orderwright.domain.process.returns import order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import (
     Replacement,
@@ -30,7 +31,7 @@ from orderwright.domain.process.returns.replacement import (
 )
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.text import Text, join
+from orderwright.domain.text import Text
 from orderwright.domain.values import Units, by_line
 
 
@@ -44,6 +45,7 @@ class Terms(Struct, frozen=True, kw_only=True):
     fee: int = 0
     shipping: bool = False
     order_fees: bool = False
+    outside_gateway: bool = False
     earlier_refunds: EarlierRefunds | None = None  # without a choice, an earlier refund makes `settle` refuse
     replacement: Replacement | None = None
     request_id: str = ""
@@ -71,8 +73,10 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
     changes = on_returns(view, returns.Settle(settled=settled))  # validates the request; empty if it is a repetition
     if not changes or terms.resolution is Resolution.NONE:
         return changes
-    _require_known_payment(paid)
-    covered = _covered_by_earlier_refunds(view, paid, number, terms.earlier_refunds)
+    refunds.require_known_payment(paid)
+    question = _question(view, paid, number, terms.earlier_refunds)
+    earlier_refunds.ask(paid, question, terms.earlier_refunds)
+    covered = by_line(question.units if terms.earlier_refunds is EarlierRefunds.DEDUCT else ())
     settled = replace(settled, units=units_of(view, quantities - covered), already_refunded=units_of(view, covered))
     _require_uncompensated(view, quantities - covered)
     if terms.replacement:
@@ -84,6 +88,10 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
         credit = _credit(view, paid, settled, terms)
         settled = replace(settled, refunded=credit.amount)
         compensation = _refund(paid, credit, _refund_reason(item), terms)
+    if question and terms.earlier_refunds and not paid.process.shop.is_connector(terms.by):
+        amount = paid.money(question.amount)
+        decision = EarlierRefundsDecided(answer=terms.earlier_refunds, amount=amount, by=terms.by, note="", at=terms.at)
+        compensation += on_process(paid, decision)
     return on_returns(view, returns.Settle(settled=settled)) + compensation
 
 
@@ -91,14 +99,8 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     """Return whether there are earlier refunds that would have reduced this compensation."""
     if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
         return False
-    units, amount = _deductible(view, paid, settled.number, EarlierRefunds.DEDUCT)
-    return bool(units or paid.placed.round_down(amount))
-
-
-def left_to_refund(paid: OrderView) -> int:
-    """Return the most that a return can refund without giving back more than the customer has paid."""
-    money = balance(paid)
-    return max(0, min(refunds.refundable_amount(paid), money.net_paid - money.owed))
+    question = _question(view, paid, settled.number, EarlierRefunds.DEDUCT)
+    return bool(question.units or paid.placed.round_down(question.amount))
 
 
 def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
@@ -106,28 +108,12 @@ def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id:
     return lost_refunds.paid_before_restore(paid, _request_digest(units, request_id))
 
 
-def _require_known_payment(paid: OrderView) -> None:
-    if paid.payment.has_open_dispute():
-        raise CommandRefused(
-            "the payment is disputed, so a refund or replacement could compensate the customer twice; you "
-            "can receive the returned goods now, but settle the return only after the dispute is decided",
-            code="payment_disputed",
-        )
-    if paid.payment.needs_sync():
-        raise CommandRefused(
-            "Orderwright must first fetch the payment's current state from the payment provider; try again later",
-            code="operation_pending",
-        )
-
-
 def _coverage_start(view: OrderView, number: int) -> datetime | None:
     claim = view.returns.by_number[number].claim
     return refund_coverage.start_for_claim(view, claim.parcel) if claim else None
 
 
-def _deductible(
-    view: OrderView, paid: OrderView, number: int, choice: EarlierRefunds | None
-) -> tuple[Counter[int], int]:
+def _question(view: OrderView, paid: OrderView, number: int, choice: EarlierRefunds | None) -> Question:
     """Return the refunded units, and the amount refunded without naming goods, that can be for this return's goods."""
     since = _coverage_start(view, number)
     units = refund_coverage.units_since(view, since) & view.returns.by_number[number].to_settle()
@@ -135,40 +121,7 @@ def _deductible(
     if choice is EarlierRefunds.DEDUCT and not (units or amount):
         # The operator can only mean an older refund, for example because the shipment was reported late.
         amount = earlier_refunds.unitemized(paid)
-    return units, amount
-
-
-def _covered_by_earlier_refunds(
-    view: OrderView, paid: OrderView, number: int, choice: EarlierRefunds | None
-) -> Counter[int]:
-    """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
-    units, amount = _deductible(view, paid, number, choice)
-    in_shop = earlier_refunds.refunded_in_shop(paid)  # a change in the shop that suggests a refund of an unknown amount
-    if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
-        raise CommandRefused(
-            f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop already "
-            "refunded these goods, choose the no-refund option. Otherwise, choose 'ignore' to refund or replace "
-            "the goods in full",
-            field="earlier_refunds",
-            code="earlier_refund",
-        )
-    if choice is None and (units or amount):
-        found = [format_units(units_of(view, units))] if units else []
-        if amount:
-            found.append(Text(paid.money(amount)))
-        if in_shop:
-            found.append("an unknown amount in the shop, which cannot be deducted")
-        raise CommandRefused(
-            Text(
-                "the customer already got money back or was promised it (",
-                join(" and ", found),
-                "). If the earlier refund covered the same goods, choose 'deduct' to subtract that refund from "
-                "what the customer gets now. Otherwise, choose 'ignore' to refund or replace the goods in full",
-            ),
-            field="earlier_refunds",
-            code="earlier_refund",
-        )
-    return units if choice is EarlierRefunds.DEDUCT else Counter()
+    return Question(amount=amount, units=units_of(view, units), in_shop=earlier_refunds.refunded_in_shop(paid))
 
 
 def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
@@ -189,7 +142,7 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
-    _, amount = _deductible(view, paid, settled.number, terms.earlier_refunds)
+    amount = _question(view, paid, settled.number, terms.earlier_refunds).amount
     if not settled.units or refund_coverage.covers_all_goods(paid, _coverage_start(view, settled.number)):
         raise CommandRefused(
             "these goods are already refunded, so they cannot be replaced for free; the customer must place a "
@@ -234,24 +187,21 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             field="fee",
         )
     due = max(0, value - terms.fee - uncollected_cash.to_withhold(view, paid, settled.number))
-    external = 0  # deducted for refunds at the provider and lost disputes
-    own = 0  # deducted for the shop's other refunds that named no goods
-    if terms.earlier_refunds is not EarlierRefunds.IGNORE:
-        _, amount = _deductible(view, paid, settled.number, terms.earlier_refunds)
-        # A refund from before the shipment counts only as far as the rest of the payment cannot cover this one.
-        amount = min(due, max(amount, due - left_to_refund(paid)))
-        external = placed.round_down(min(amount, refunded_at_provider(paid)))
-        own = placed.round_down(min(amount - external, refunded_by_amount(paid)))
-    elif already_paid := refunded_before_restore(paid, units, terms.request_id):
-        external = min(due, already_paid, refunded_at_provider(paid))
+    question = _question(view, paid, settled.number, terms.earlier_refunds)
+    deducted = earlier_refunds.ask(paid, question, terms.earlier_refunds, due=due)
+    if terms.earlier_refunds is EarlierRefunds.IGNORE:
+        already_paid = refunded_before_restore(paid, units, terms.request_id)
+        deduction = Deduction(external=min(due, already_paid, refunded_at_provider(paid)))
+    else:  # a refund from before the shipment counts only as far as the rest of the payment cannot cover this one
+        deduction = earlier_refunds.by_source(paid, max(deducted, due - refunds.refundable_amount(paid)))
     return ReturnCredited(
         order_id=view.order_id,
         number=settled.number,
         units=units,
         shipping=shipping,
-        amount=paid.money(due - external - own),
-        deducted=own,
-        deducted_external=external,
+        amount=paid.money(due - deduction.total),
+        deducted=deduction.own,
+        deducted_external=deduction.external,
         fee=terms.fee,
         order_fees=order_fees,
         at=terms.at,
@@ -289,17 +239,17 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
             ),
             code="not_refundable",
         )
-    return changes + refunds.approve_refund(
-        paid,
+    request = refunds.RefundRequest(
         lines=list(quantities.items()),
         shipping=terms.shipping,
-        deduction=refunds.price(paid, credit.units, credit.shipping) - credit.amount.amount,  # order fees lower it
+        outside_gateway=terms.outside_gateway,
         request_digest=_request_digest(credit.units, terms.request_id),
         reason=reason,
         by=terms.by,
         note="",
-        now=terms.at,
+        at=terms.at,
     )
+    return changes + refunds.approve_amount(paid, request, credit.amount.amount)
 
 
 def _request_digest(units: Iterable[Units], request_id: str) -> str:

@@ -8,6 +8,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopEdit
+from orderwright.domain.process.payments.approved_refunds import deductions
 from orderwright.domain.text import Text, Wording
 from orderwright.domain.values import Units, subtract_units
 
@@ -80,7 +81,7 @@ def rounding_tolerance(view: OrderView) -> int:
 
 def undeducted_refunds(view: OrderView) -> int:
     """Return the connected shop's refunds that have neither repaid a debt nor been deducted by a return."""
-    return max(0, view.process.shop.unexplained_refunds() - sum(credit.deducted for credit in view.returns.credits))
+    return max(0, view.process.shop.unexplained_refunds() - deductions(view).own)
 
 
 def link_to_shop(view: OrderView) -> tuple[str, tuple[Action, ...]]:

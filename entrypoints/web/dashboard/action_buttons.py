@@ -14,8 +14,8 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item
 from orderwright.domain.process.payments.amount_due import due_before_shipping
-from orderwright.domain.process.payments.refund_limits import refund_limit
-from orderwright.domain.process.payments.refunds import refundable_amount
+from orderwright.domain.process.payments.refund_decisions import withdrawable_numbers
+from orderwright.domain.process.payments.refund_limits import order_limit
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.surplus import cancelled_surplus
@@ -71,6 +71,7 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
         (edit, can_edit),
         (Button("address_form", "Change address", target), is_unshipped),
         (Button("hold_form", "Hold", target), is_unshipped),
+        (Button("withdraw_refund_form", "Withdraw a refund", target), bool(withdrawable_numbers(view))),
         (Button("cancel_form", "Cancel order or items", target), is_unshipped),
     )
     has_problems = has_failed_step or bool(problems)
@@ -169,7 +170,7 @@ def _refunds(order: OrderDetail) -> Iterator[Button]:
                 f"Parcel {number} is lost, damaged or undeliverable",
                 {**target, "number": number},
             )
-    if refundable_amount(view) > 0 or refund_limit(view) > 0:
+    if order_limit(view).total:
         yield Button("refund_form", "Refund without a return", target)
 
 
@@ -201,7 +202,8 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.REFUND_AMOUNT: _REFUND,
     ActionName.REFUND_UNITS: _RESHIP_OR_REFUND,
     ActionName.REFUND_ALL: _REFUND,
-    ActionName.WITHDRAW_REFUND: _VIEW_ORDER,  # the dashboard has no form for it
+    ActionName.WITHDRAW_REFUND: ("withdraw_refund_form", "Withdraw a refund", "order"),
+    ActionName.DECIDE_REFUND: ("decide_refund_form", "Deduct or ignore", "item"),
     ActionName.REVIEW_FAILED_REFUNDS: _VIEW_ORDER,  # that page lists the order's failures
     ActionName.REPORT_SHIPPED: ("shipped_form", "Report what shipped", "parcel"),
     ActionName.UNPACK_PARCEL: ("pack_parcel", "Repack or unpack", "parcel"),

@@ -8,7 +8,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from enum import StrEnum
 from functools import partial
 from typing import Any
 
@@ -25,7 +24,6 @@ from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.application.orders.order_edits import edit_summaries, line_changes, second_payments
 from orderwright.application.orders.order_status import describe_outcome
 from orderwright.application.payments.commands import Collection, CollectPayment
-from orderwright.application.payments.refund_commands import RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
@@ -40,14 +38,12 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.order.events import CancelReason, HoldReason, Service
 from orderwright.domain.order.prices import kept_units, totals
-from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import due_before_shipping
-from orderwright.domain.process.payments.refund_limits import refund_limit
-from orderwright.domain.process.payments.refunds import refundable_amount, refundable_shipping, refundable_units
+from orderwright.domain.process.payments.approved_refunds import statuses
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
@@ -146,20 +142,10 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if revealed else None,
         "cancellable": form_lines(order, cancellable_units(order.view), components=False),
-        "refundable": form_lines(order, refundable_units(order.view)),
-        "refundable_amount": refundable_amount(order.view),
-        "refund_limit": refund_limit(order.view),
-        "shipping": _unrefunded_shipping(order.view),
         "due": due_before_shipping(order.view),
-        "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
+        "choices": {"hold": HoldReason, "cancel": CancelReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
-
-
-def _unrefunded_shipping(view: OrderView) -> int:
-    with suppress(CommandRefused):
-        return refundable_shipping(view)
-    return 0
 
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
@@ -276,9 +262,8 @@ def payment_records(order: OrderDetail) -> Iterator[tuple[str, str, int]]:
             yield label, "at provider", event.recorded.event.amount.amount
     for number, state, amount in second_payments(view):
         yield f"Payment for edit {number}", state, amount.amount
-    for number, refund in sorted(view.payment.refunds.items()):
-        states = sorted({spaced(share.state) for share in refund.shares.values()})
-        yield f"Refund {number}", ", ".join(states), refund.amount()
+    for refund in statuses(view):
+        yield f"Refund {refund.number}", ", ".join(map(spaced, refund.states)), refund.amount
     for dispute in view.payment.disputes.values():
         yield "Dispute", {None: "open", True: "lost", False: "won"}[dispute.lost], dispute.amount.amount
 
@@ -331,14 +316,6 @@ def _parcel_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
         yield f"{name} pending request", spaced(order.view.fulfillments[parcel["number"]].open or "")
 
 
-class RefundScope(StrEnum):
-    """The options of the refund form."""
-
-    LINES = "lines"
-    AMOUNT = "amount"
-    ALL = "all"
-
-
 def hold(context: RequestContext, order_id: str) -> Redirect:
     """Hold the order for some days, or until it is released."""
     reason, days = choice(context.request, "reason", HoldReason), whole_number(context.request, "days", maximum=365)
@@ -378,31 +355,6 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
     return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}", is_final=True)
 
 
-def refund(context: RequestContext, order_id: str) -> ViewResult:
-    """Refund units, the shipping, an amount or everything."""
-    request = context.request
-    selected, shipping, amount = lines(request), "shipping" in request.form, _entered_amount(context, order_id)
-    entered = {RefundScope.AMOUNT: amount is not None, RefundScope.LINES: bool(selected or shipping)}
-    implied = next((option for option, is_entered in entered.items() if is_entered), None)
-    scope = choice(request, "scope", RefundScope) if "scope" in request.form else implied
-    if scope is None:
-        raise CommandRefused("no refund option was selected; choose what to refund", field="scope")
-    for option, is_entered in entered.items():
-        if is_entered and option is not scope:
-            raise CommandRefused(
-                "you filled in this field but selected a different refund option: clear the field, or change the "
-                "refund option",
-                field=option,
-            )
-    if not entered.get(scope, True):
-        raise CommandRefused("enter what to refund: an amount or a number of units", field=scope)
-    reason = choice(request, "reason", RefundReason)
-    command = RefundOrder(
-        order_id, lines=selected or None, shipping=shipping, amount=amount, reason=reason, note=note(request)
-    )
-    return confirm_on_order(context, command, "Refund requested.", warning="Includes shipping." if shipping else "")
-
-
 def collect(context: RequestContext, order_id: str) -> ViewResult:
     """Resolve parcels that shipped but are unpaid."""
     how = choice(context.request, "resolution", Collection)
@@ -411,7 +363,7 @@ def collect(context: RequestContext, order_id: str) -> ViewResult:
 
 def record_payment(context: RequestContext, order_id: str) -> ViewResult:
     """Record that the customer of a declined order has paid another way."""
-    amount = _entered_amount(context, order_id)
+    amount = entered_amount(context, order_id)
     if amount is None:
         raise CommandRefused("enter the amount that the customer has paid", field="amount")
     command = CollectPayment(order_id, how=Collection.ELSEWHERE, amount=amount, note=note(context.request))
@@ -469,7 +421,7 @@ def confirm_on_order(  # noqa: PLR0913 - one argument per part of the review pag
     )
 
 
-def _entered_amount(context: RequestContext, order_id: str) -> int | None:
+def entered_amount(context: RequestContext, order_id: str) -> int | None:
     """Parse `amount_major`, or the `amount` field of earlier releases, in which `500` means minor units."""
     major, legacy = (context.request.form.get(name, "").strip() for name in ("amount_major", "amount"))
     if major and legacy:
@@ -489,7 +441,6 @@ ROUTES = (
     *action_routes("/hold/<key:order_id>", "hold", hold, action_form),
     *action_routes("/release/<key:order_id>", "release", release, action_form),
     *action_routes("/cancel/<key:order_id>", "cancel", cancel, action_form),
-    *action_routes("/refund/<key:order_id>", "refund", refund, action_form),
     *action_routes("/collect/<key:order_id>", "collect", collect, action_form),
     *action_routes("/record-payment/<key:order_id>", "record_payment", record_payment, action_form),
     *action_routes("/address/<key:order_id>", "address", address, action_form),

@@ -16,12 +16,13 @@ from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility, order_charges
-from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
+from orderwright.domain.returns import ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.products import require_name, with_names
+from orderwright.entrypoints.web.dashboard.refunds import earlier_refunds_answer, refund_details
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.shipping import file_response
 from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route, ViewResult, action_routes
@@ -248,7 +249,8 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
         "names": {int(line[1]): text for name, text in form.items() if (line := _NAME.fullmatch(name))},
         "address": parse_address(request) if form.keys() & ADDRESS else None,
         "replacement_id": form.get("replacement_id", ""),
-        "earlier_refunds": choice(request, "earlier_refunds", EarlierRefunds) if "earlier_refunds" in form else None,
+        "earlier_refunds": earlier_refunds_answer(context),
+        "outside_gateway": is_refund and "outside_gateway" in request.form,
         "note": note(request),
     }
 
@@ -265,8 +267,7 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
         yield f"A fee of {money(command.fee, context.currency(command.order_id))} is withheld."
     if command.resolution is Resolution.REFUND:
         yield from _charge_details(context, command)
-    if command.earlier_refunds:
-        yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
+    yield from refund_details(command.earlier_refunds, outside_gateway=command.outside_gateway)
     for number, sku in (command.skus or {}).items():
         line = context.order_view(command.order_id).placed.lines_by_number().get(number)
         if line:  # the command refuses any other number

@@ -15,13 +15,17 @@ ORDER BY e.position
 -- name: clear
 DELETE FROM attention_items_v1 WHERE order_id = ANY (%(orders)b::text[])
 
--- A discarded job blocks its open order, except for an email or a refund, which is listed as money owed.
+-- A discarded job blocks its open order, except for an email or a refund, which is listed as money owed. While an
+-- order's item asks about earlier refunds, the dead letters of its refunds are not listed a second time.
 -- name: job_items
 SELECT 'dead_letter' AS kind, d.order_id, 'dead-letter-' || d.id AS key, d.died_at AS since,
     'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), '') AS tag,
     d.id AS dead_letter, d.step, coalesce(r.dependency, '') AS subject
 FROM dead_letters d LEFT JOIN step_runs r USING (order_id, step, part, ordinal)
 WHERE d.state = 'open' AND d.kind = 'run'
+  AND NOT (d.step = 'refund' AND EXISTS (
+    SELECT FROM attention_items_v1 a
+    WHERE a.order_id = d.order_id AND a.kind = 'money_owed' AND a.actions -> 0 ->> 'name' = 'decide_refund' OFFSET 0))
 UNION ALL
 SELECT 'dead_letter', '', 'dead-letter-' || d.id, d.died_at, 'dead letter from ' || d.origin, d.id, '', d.origin
 FROM dead_letters d WHERE d.state = 'open' AND d.kind = 'message'

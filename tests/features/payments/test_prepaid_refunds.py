@@ -125,7 +125,7 @@ def test_the_difference_is_refunded_once_staff_confirm_that_they_paid_a_part(sho
     shop.do(c.RefundOrder("o1", amount=1000, reason="not_sent"))
     shop.do(CANCEL_POT)
     [item] = order_items(shop.view("o1"))
-    assert "may have paid EUR 10.00" in item.problem
+    assert "already got back EUR 10.00" in item.problem
     assert refunds(shop) == [1000]
     shop.do(c.WithdrawRefund("o1", number=2))
     assert refunds(shop) == [1000, 2000]
@@ -160,7 +160,7 @@ def test_a_refund_by_staff_waits_for_a_decision_after_an_unreported_refund_at_th
         shop.do(c.RefundOrder("o1", lines={3: 1}))
     assert refunds(shop) == [2000]
     [item] = [item for item in order_items(shop.view("o1")) if item.key == "refund-1"]
-    assert "staff have also refunded at the provider" in item.problem
+    assert "already got back EUR 20.00" in item.problem
 
     if is_same_refund:
         shop.do(c.WithdrawRefund("o1", number=1))
@@ -168,14 +168,7 @@ def test_a_refund_by_staff_waits_for_a_decision_after_an_unreported_refund_at_th
         [job] = shop.dead_letters()
         confirm(shop, job)
     assert refunds(shop) == ([2000] if is_same_refund else [2000, 2000])
-    assert (shop.items(), shop.dead_letters()) == (["shortfall-2000"], {})
-
-
-def test_a_refund_by_staff_is_sent_if_the_order_already_showed_the_refund_at_the_provider(shop):
-    shop.provider.refund(ship_everything(shop), 500)
-    shop.do(SyncPayment("o1"))
-    shop.do(c.RefundOrder("o1", lines={3: 1}))
-    assert refunds(shop) == [500, 2000]
+    assert (shop.items(), shop.dead_letters()) == ([] if is_return and is_same_refund else ["shortfall-2000"], {})
 
 
 def test_a_worker_repeats_a_failed_refund_at_the_provider_for_cancelled_goods_and_staff_do_not(shop):
@@ -394,7 +387,7 @@ def test_a_refund_for_returned_goods_cannot_use_the_money_for_unshipped_ones(sho
     submit(shop)
     shop.ship()
     shop.take_back("o1", {1: 1})
-    with pytest.raises(CommandRefused, match="the maximum is EUR 4.90"):
+    with pytest.raises(CommandRefused, match="only EUR 4.90"):
         shop.do(c.RefundOrder("o1", amount=4000, reason="returned"))
 
 

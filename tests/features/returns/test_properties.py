@@ -31,7 +31,11 @@ def with_digital_goods(_original):
 
 
 def free_of_fees(original):
-    return lambda view, **options: original(view, **options | {"deduction": 0})
+    def approve(view, request, amount, **options):
+        fee = view.returns.credits[-1].fee if request.reason == "returned" else 0
+        return original(view, request, amount + fee, **options)
+
+    return approve
 
 
 def without_links(original):
@@ -49,7 +53,7 @@ BUGS = {
     "replaced units stay refundable": (3, "compensated", Returns, "replaced", constant(Counter())),
     "refunded units are replaced": (5, "compensated", settlement, "_require_uncompensated", constant(None)),
     "a replacement refunds itself": (28, "amount", OrderView, "paid_order_id", lambda _: lambda view: view.order_id),
-    "the fee is not withheld": (3, "amount", refunds, "approve_refund", free_of_fees),
+    "the fee is not withheld": (3, "amount", refunds, "approve_amount", free_of_fees),
     "refunds exceed captures": (0, "K40", Payment, "refundable", constant(5000)),
     "the stock is not updated": (0, "restocked", restocking, "on_stocks", constant(())),
     "reconciliation sees missing stock": (0, "reconcile: restock", restocking, "on_stocks", constant(())),

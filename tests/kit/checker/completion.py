@@ -17,6 +17,7 @@ ALLOWED_AFTER_CLOSE = {
     *("FraudAlertOpened", "FraudAlertClosed"),
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
+    *("OutsideRefundWithdrawn", "EarlierRefundsDecided"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected", "ShopConflictResolved"),
     "ShopRefundRequested",

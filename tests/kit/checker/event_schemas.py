@@ -374,6 +374,15 @@ SHAPES |= {
         "shipped?": ["count"],
     },
     "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
+    "OutsideRefundWithdrawn": {"number": "count", "amount": MONEY, **_DECIDED_2},
+    "EarlierRefundsDecided": {
+        "answer": {"deduct", "ignore"},
+        "amount": MONEY,
+        "item": "text",
+        "units": [UNITS],
+        **dict.fromkeys(("number", "successor", "deducted", "deducted_external", "shipping"), "amount"),
+        **_DECIDED_2,
+    },
     "OutsideRefundApproved": {
         "amount": MONEY,
         "refund": "amount",
@@ -636,6 +645,7 @@ SHAPES_2["StockBackordered"] = {
     "only_at": ["key"],
     "bundle": [_COMPONENT],
 }
+SHAPES_2["OutsideRefundApproved"] = {**SHAPES["OutsideRefundApproved"], "by_choice": "flag"}
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
 SHAPES_2["ReturnSettled"] = {**SHAPES["ReturnSettled"], "exchanged_for": [{**UNITS, "name": "text"}]}

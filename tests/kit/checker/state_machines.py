@@ -561,6 +561,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ParcelReported",
             "ShopConflictDetected",
             "ShopConflictResolved",
+            "OutsideRefundWithdrawn",
+            "EarlierRefundsDecided",
             "CommentAdded",
             "EmailResendRequested",
             "ServiceMessageReceived",

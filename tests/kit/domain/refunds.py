@@ -10,12 +10,14 @@ from tests.kit.orders import CUPS, LATER, NOON, POT, assigned, units
 from tests.kit.views import authorized, captured, handed_over, planned, view_after
 
 PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units(POT)))), 4499)
-REFUND_DETAILS = {"reason": "goodwill", "by": "ann", "note": "", "now": NOON}
+REFUND_DETAILS = {"reason": "goodwill", "by": "ann", "note": "", "at": NOON}
 REFUND = JobKey("o1", Step.REFUND, 1, 1)
 
 
 def with_refund(view: OrderView = PAID, **options: Any) -> OrderView:
-    return view_after(*refunds.approve_refund(view, **REFUND_DETAILS, **options)[0][1], view=view)
+    return view_after(
+        *refunds.approve_refund(view, refunds.RefundRequest(**REFUND_DETAILS, **options))[0][1], view=view
+    )
 
 
 def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:

@@ -20,7 +20,7 @@ from orderwright.domain.process.core.context import Changes, StreamEvent, on_pay
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments import refunds, unpaid_parcels
-from orderwright.domain.process.payments.repeated_refunds import awaits_decision
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.process.stock import stock_losses
 from orderwright.domain.values import Units
@@ -306,7 +306,8 @@ class Pipeline:
     def refund(self, order_id: str, **options: object) -> None:
         try:
             changes = refunds.approve_refund(
-                self.views[order_id], reason="goodwill", by="ann", note="", now=self.now, **options
+                self.views[order_id],
+                refunds.RefundRequest(reason="goodwill", by="ann", note="", at=self.now, **options),
             )
         except CommandRefused:
             return

@@ -21,9 +21,11 @@ from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.orders.commands import AddComment
 from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
+from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.personal import CustomerIdentity, Person
 from tests.kit.shop.shop import Shop
 
@@ -88,6 +90,18 @@ def refusing(request_type, code, stage):
     return prepare
 
 
+def waiting_refund(shop):
+    delivered(shop)
+    shop.handler.execute(REFUND, actor="staff")
+    view = shop.view("o1")
+    event = RefundedExternally(
+        payment=view.payment.reference, reference="re_1", amount=view.money(100), at=shop.clock.now
+    )
+    shop.store.append(
+        [AppendRequest(lock="o1", expected=view.versions, events=[("payment-o1", event)], meta=Meta(command_id="sync"))]
+    )
+
+
 def with_steps(shop):
     shop.add_step("erp", result=StepResult.refused("unknown customer"))
     shop.add_step("export")
@@ -112,7 +126,14 @@ RESHIP = c.ResolveParcel("o1", problem="lost", resolution="replace")
 CANCELLED_REPLACEMENT = then(picking, c.ShipParcel("o1", tracking="T1"), RESHIP, c.CancelOrder("o1-R1"))
 OTHER_STOCK = {"warehouse": "south", "sku": "pot"}
 TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1")
-REFUND_TERMS = {"resolution": "none", "fee": 100, "shipping": True, "order_fees": True, "earlier_refunds": "deduct"}
+REFUND_TERMS = {
+    "resolution": "none",
+    "fee": 100,
+    "shipping": True,
+    "order_fees": True,
+    "earlier_refunds": "deduct",
+    "outside_gateway": True,
+}
 REPLACEMENT_TERMS = {"skus": {1: "pot"}, "address": MOVED, "replacement_id": "other"}
 
 
@@ -184,7 +205,16 @@ ROWS = [
     Row(with_steps, c.SkipStep("o1", name="erp", note="entered manually"), OTHER_RUNS),
     Row(with_steps, c.RetryStep("o1", name="erp"), OTHER_RUNS),
     Row(syncing, SyncPayment("o1")),
-    Row(delivered, REFUND, {"amount": 600, "lines": {1: 1}, "shipping": True}),
+    Row(
+        delivered,
+        REFUND,
+        {"amount": 600, "lines": {1: 1}, "shipping": True, "earlier_refunds": "deduct", "outside_gateway": True},
+    ),
+    Row(
+        waiting_refund,
+        c.DecideRefund("o1", item="refund-1", earlier_refunds="deduct"),
+        {"item": "refund-2", "earlier_refunds": "ignore"},
+    ),
     Row(
         then(refusing(outside.RefundPayment, "declined", then(delivered, REFUND)), REFUND),
         c.WithdrawRefund("o1", number=1),

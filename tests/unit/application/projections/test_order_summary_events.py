@@ -8,6 +8,7 @@ from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.returns import ReturnEvent
 
 IGNORED = {
+    *("OutsideRefundWithdrawn", "EarlierRefundsDecided"),
     *("AttentionDismissed", "OutsideRefundApproved", "ShopChangeDetected", "ParcelReported", "ShopConflictDetected"),
     "ShopConflictResolved",
     "ShopRefundRequested",

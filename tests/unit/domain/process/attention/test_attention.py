@@ -8,7 +8,7 @@ from orderwright.domain.fulfillment import Undelivered
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, StepSucceeded
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.payments.refunds import approve_refund
+from orderwright.domain.process.payments.refunds import RefundRequest, approve_refund
 from tests.kit.orders import CUPS, NOON, POT, assigned, eur, units
 from tests.kit.views import authorized, captured, handed_over, parcel, planned, view_after
 
@@ -22,7 +22,7 @@ def listed(view):
 
 
 def refunded(view, **what):
-    changes = approve_refund(view, reason=payments.RefundReason.LOST, by="ada", note="", now=NOON, **what)
+    changes = approve_refund(view, RefundRequest(reason=payments.RefundReason.LOST, by="ada", note="", at=NOON, **what))
     return view_after(*(event for _, events in changes for event in events), view=view)
 
 

@@ -62,7 +62,7 @@ def test_the_units_of_a_line_add_up_to_its_amount(amount: int, quantity: int) ->
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"amount": 4500}, "only EUR 44.99 is captured"),
+        ({"amount": 4500}, "only EUR 44.99 is paid"),
         ({"amount": 0}, "nothing to refund"),
         ({"lines": [(1, 4)]}, "line 1 has 3 paid"),
         ({"lines": [(9, 1)]}, "there is no line 9"),

@@ -1,20 +1,17 @@
-"""Keep the same goods from being refunded twice: by staff and a worker, or here and at the provider.
+"""Guess from its amount whether a refund that names no goods was for cancelled goods.
 
-A refund by amount does not name its goods. If it looks like the refund for a cancellation, the later of the two refunds
-is approved with `may_repeat` and waits as a dead letter. Staff then retry it, or withdraw it if it was already paid.
-A refund also waits if the provider shows one that was unknown at its approval.
+Only `earlier_refunds.py` uses this guess, and only to decide whether to ask staff. It never changes an amount.
 """
 
 from collections import Counter
 
 from orderwright.domain.payment import Refund, RefundReason
-from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.balance import gateway_account, surplus_funds
 from orderwright.domain.process.payments.capture_amounts import units_not_cancelled, value_not_cancelled
+from orderwright.domain.process.payments.refund_limits import FOR_SHIPPED_GOODS
 from orderwright.domain.values import Money, by_line
 
-FOR_SHIPPED_GOODS = frozenset({RefundReason.RETURNED, RefundReason.DAMAGED, RefundReason.LOST})
 _MAX_COMBINATIONS = 10_000
 _TOLERANCE = 0.25  # staff may take a price without its tax or discount, or round it
 
@@ -33,16 +30,12 @@ def possibly_paid_by_staff(view: OrderView, due: Money) -> int:
     return max(0, min(due.amount, doubtful - already_deducted))
 
 
-def matches_automatic_refund(view: OrderView, amount: int) -> bool:
-    """Return whether a worker has approved this amount, or a refund for cancelled goods of this price."""
-    automatic = [refund.amount() for refund in view.payment.refunds.values() if refund.automatic]
-    return amount in {*automatic, sum(automatic)} or (amount < sum(automatic) and is_cancelled_price(view, amount))
-
-
-def resembles_automatic_refund(view: OrderView, amount: int) -> bool:
-    """Return whether a worker has approved a refund of about this amount, or for cancelled goods of about this price."""
-    automatic = [refund.amount() for refund in view.payment.refunds.values() if refund.automatic]
-    return any(automatic) and _is_near(amount, {*automatic, sum(automatic), *_cancelled_by_line(view)})
+def resembles_cancellation(view: OrderView, amount: int, refunds: list[int]) -> bool:
+    """Return whether an amount is close to these refunds for cancelled goods, or to the price of some of the goods."""
+    if not any(refunds):
+        return False
+    is_part = amount < sum(refunds) and is_cancelled_price(view, amount)
+    return is_part or _is_near(amount, {*refunds, sum(refunds), *_cancelled_by_line(view)})
 
 
 def is_cancelled_price(view: OrderView, amount: int, *, with_others: bool = False) -> bool:
@@ -52,38 +45,6 @@ def is_cancelled_price(view: OrderView, amount: int, *, with_others: bool = Fals
     if cancelled is None or others is None:  # among so many prices, any amount is likely to match
         return cancelled != {0}
     return any(amount - price in others for price in cancelled if price)
-
-
-def is_repeated_at_provider(view: OrderView, number: int) -> bool:
-    """Return whether a refund at the provider became known while this one was unsent, and may be for the same goods.
-
-    An automatic refund is in doubt only if both together are too much. A refund by staff is in doubt whenever the
-    provider would pay it, and stays so until staff decide. If the provider rejects it, the other refund counts toward it.
-    """
-    payment = view.payment
-    has_later_refund = any(
-        number in refund.unsent and not refund.failed and reference not in payment.recovered_refunds
-        for reference, refund in payment.external_refunds.items()
-    )
-    if not has_later_refund:
-        return False
-    gateway = gateway_account(view)
-    if payment.refunds[number].automatic:
-        return surplus_funds(view, gateway, value_not_cancelled(view).amount) < 0
-    unstarted = {share.ordinal for share in payment.refunds[number].shares.values() if not share.tries}
-    is_waiting = any(step is Step.REFUND and ordinal in unstarted for step, _, ordinal in view.process.failed)
-    return is_waiting or gateway.held >= 0
-
-
-def awaits_decision(view: OrderView, job: LocalJobKey) -> bool:
-    """Return whether the job pays a refund that may repeat another, and staff have not retried it yet."""
-    step, _, ordinal = job
-    if step is not Step.REFUND or job in view.process.recovery.confirmed:
-        return False
-    for number, _, share in view.payment.shares():
-        if share.ordinal == ordinal and share.state == "owed" and not share.tries:
-            return view.payment.refunds[number].may_repeat > 0 or is_repeated_at_provider(view, number)
-    return False
 
 
 def _may_be_for_cancelled(view: OrderView, refund: Refund, amounts_due: set[int]) -> bool:

@@ -1,0 +1,130 @@
+"""Change a refund after its approval: withdraw it, or answer its question about earlier refunds."""
+
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.context import Changes, after, on_payment, on_process
+from orderwright.domain.process.core.events import EarlierRefundsDecided, OutsideRefundWithdrawn, StepRetried
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import earlier_refunds
+from orderwright.domain.process.payments.approved_refunds import (
+    ApprovedRefund,
+    next_number,
+    refunds_by_number,
+    unpaid_outside,
+)
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.earlier_refunds import OpenQuestion
+from orderwright.domain.process.payments.refund_limits import refund_limit
+from orderwright.domain.process.payments.refunds import RefundRequest, approve_amount, require_known_payment
+from orderwright.domain.returns import EarlierRefunds
+
+
+def withdraw(view: OrderView, number: int, *, by: str, note: Note, now: datetime) -> Changes:
+    """Withdraw all that is unpaid of a refund, in both accounts. Raises `CommandRefused` if all of it was paid.
+
+    A return stays settled, so the withdrawal of its waiting refund deducts the earlier refund and pays the difference.
+    """
+    refund = refunds_by_number(view).get(number)
+    gateway = view.payment.refunds.get(number)
+    waiting = earlier_refunds.about_waiting_refund(view, number) if gateway else None
+    if waiting and waiting.question and refund and refund.credit:
+        return decide(view, waiting, EarlierRefunds.DEDUCT, by=by, note=note, now=now)
+
+    changes: Changes = ()
+    if gateway or not refund:  # the payment refuses an unknown number
+        changes += on_payment(view, payments.SettleRefund(number=number, how="withdrawn", by=by, note=note, at=now))
+    unpaid = _unpaid_outside(view, refund) if refund else 0
+    is_only_a_deduction = refund is not None and refund.is_fully_deducted and not gateway
+    if unpaid:
+        _refuse_if_shop_may_pay(view)
+    if unpaid or is_only_a_deduction:
+        withdrawn = OutsideRefundWithdrawn(number=number, amount=view.money(unpaid), by=by, note=note, at=now)
+        changes += on_process(view, withdrawn)
+    was_withdrawn = any(withdrawal.number == number for withdrawal in view.process.outside_withdrawals)
+    if not (changes or was_withdrawn or (gateway and gateway.amount_in("withdrawn"))):
+        raise CommandRefused(f"refund {number} was already paid, so it cannot be withdrawn", field="number")
+    return changes
+
+
+def withdrawable_numbers(view: OrderView) -> list[int]:
+    """Return the numbers of the refunds of which a part is unpaid."""
+    numbers = {number for number, _, share in view.payment.shares() if share.is_unsent()}
+    numbers |= {number for number, refund in refunds_by_number(view).items() if _unpaid_outside(view, refund)}
+    return sorted(numbers)
+
+
+def decide(
+    view: OrderView, asked: OpenQuestion, answer: EarlierRefunds, *, by: str, note: Note, now: datetime
+) -> Changes:
+    """Record the answer, and have the gateway pay what is then due."""
+    rest = asked.due - earlier_refunds.ask(view, asked.question, answer, due=asked.due)
+    if rest:
+        require_known_payment(view)
+    amount = view.money(asked.question.amount + asked.question.for_cancelled)
+    decision = EarlierRefundsDecided(
+        answer=answer, amount=amount, number=asked.number, item=asked.key, by=by, note=note, at=now
+    )
+    if not asked.number:
+        return _refund_by_amount(view, rest, decision) + on_process(view, decision)
+    if rest < asked.due:
+        return _pay_difference(view, decision, deducted=asked.due - rest, rest=rest)
+    failed = [job for job in earlier_refunds.waiting_jobs(view, asked.number) if job in view.process.failed]
+    retries = [
+        StepRetried(step=step, part=part, ordinal=ordinal, by=by, note="", at=now) for step, part, ordinal in failed
+    ]
+    return on_process(view, decision, *retries)
+
+
+def _pay_difference(view: OrderView, decision: EarlierRefundsDecided, *, deducted: int, rest: int) -> Changes:
+    """Withdraw a waiting refund, and approve `rest` in its place."""
+    refund = view.payment.refunds[decision.number]
+    withdrawal = payments.SettleRefund(number=decision.number, how="withdrawn", by=decision.by, note="", at=decision.at)
+    changes = on_payment(view, withdrawal)
+    view = after(view, changes)
+    if refund.is_itemized():
+        decision = replace(decision, deducted_external=deducted)
+    rest = min(rest, refund_limit(view))
+    if not rest or refund.may_repeat:  # in the latter case, a worker refunds the rest for the cancelled goods
+        return changes + on_process(view, decision)
+    is_partly_paid = view.payment.refunds[decision.number].kept()
+    if is_partly_paid or not refund.is_itemized():  # a paid part already names the goods
+        return changes + _refund_by_amount(view, rest, decision) + on_process(view, decision)
+    successor = payments.PromiseRefund(
+        number=next_number(view),
+        amount=view.money(rest),
+        reason=refund.reason,
+        by=decision.by,
+        note="",
+        at=decision.at,
+        units=refund.units,
+        shipping=refund.shipping,
+        request_digest=refund.request_digest,
+    )
+    return changes + on_payment(view, successor) + on_process(view, replace(decision, successor=successor.number))
+
+
+def _refund_by_amount(view: OrderView, amount: int, decision: EarlierRefundsDecided) -> Changes:
+    request = RefundRequest(amount=amount, reason=payments.RefundReason.OTHER, by=decision.by, note="", at=decision.at)
+    return approve_amount(view, request, amount) if amount else ()
+
+
+def _unpaid_outside(view: OrderView, refund: ApprovedRefund) -> int:
+    """Return the outside part that staff can withdraw. After a later repayment, that is at most what is still owed."""
+    unpaid = unpaid_outside(view)[refund.number]
+    if unpaid and any(each.debt == "outside" and each.at >= refund.at for each in view.process.repayments):
+        return min(unpaid, balance(view).owed_outside)
+    return unpaid
+
+
+def _refuse_if_shop_may_pay(view: OrderView) -> None:
+    read = view.process.shop.last_read
+    if read and (read.refund_status or read.pending_refunds):
+        raise CommandRefused(
+            "the shop may be paying this refund, so it cannot be withdrawn; check the order's refunds in the shop",
+            code="operation_pending",
+        )

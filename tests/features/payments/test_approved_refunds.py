@@ -1,0 +1,225 @@
+"""Every refund has one limit, one way to withdraw it and one question about earlier refunds, whoever pays it."""
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.reports.sales_journal import entries
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import SettledElsewhere
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.values import OrderLine
+from tests.kit.orders import eur
+from tests.kit.shop.checkouts import stripe_shop
+
+CUP = 2380
+POT = 2140
+TOTAL = 2 * CUP + POT + 595
+
+
+@pytest.fixture
+def shop():
+    with stripe_shop() as shop:
+        yield shop
+
+
+def order(shop, *, outside=0, pots=1, ship=True):
+    """Order two cups and a pot, and return the payment at the provider."""
+    shop.fill(cup=2, **({"pot": pots} if pots else {}))
+    lines = (
+        OrderLine(number=1, sku="cup", quantity=2, amount=2 * CUP),
+        OrderLine(number=2, sku="pot", quantity=1, amount=POT),
+    )
+    token = shop.provider.token("prepaid", TOTAL - outside) if outside < TOTAL else ""
+    settled = (SettledElsewhere(by="PayPal", amount=outside),) if outside else ()
+    shop.submit(lines=lines, shipping=eur(595), total=eur(TOTAL), payment_token=token, settled=settled)
+    if ship:
+        shop.ship()
+    return token
+
+
+def refund(shop, **terms):
+    return shop.do(c.RefundOrder("o1", **terms)).effect
+
+
+def decide(shop, item, answer):
+    return shop.do(c.DecideRefund("o1", item=item, earlier_refunds=answer)).effect
+
+
+def repay(shop):
+    [item] = shop.items()
+    shop.do(c.SettleMoneyOwed("o1", item=item, note="credited"))
+
+
+def at_provider(shop):
+    return sum(amount for _, amount in shop.provider.refunds())
+
+
+def owed(shop):
+    return balance(shop.view("o1")).owed
+
+
+def sales(shop):
+    return sum(entry.amounts.total for _, _, entry in entries("o1", shop.store.read_orders(["o1"])))
+
+
+@pytest.mark.parametrize("ship", [True, False])
+@pytest.mark.parametrize("by_card", [0, 200])
+def test_a_refund_by_amount_is_owed_as_far_as_the_gateway_cannot_pay_it(shop, by_card, ship):
+    order(shop, outside=TOTAL - by_card, ship=ship)
+    assert refund(shop, amount=500).owed == eur(500 - by_card)
+    assert (at_provider(shop), owed(shop)) == (by_card, 500 - by_card)
+    with pytest.raises(CommandRefused, match="only EUR 69.95"):
+        refund(shop, amount=TOTAL - 499)
+    repay(shop)
+    shop.ship()
+    assert sales(shop) == TOTAL - 500
+    with pytest.raises(CommandRefused, match="EUR 5.00"):
+        shop.take_back("o1", {2: 1})
+
+
+def test_a_refund_of_the_whole_outside_payment_holds_the_goods_and_is_owed_once(shop):
+    order(shop, outside=TOTAL, ship=False)
+    refund(shop, amount=TOTAL)
+    assert shop.view("o1").order.holds
+    shop.do(c.CancelOrder("o1"))
+    assert owed(shop) == TOTAL
+
+
+def test_store_credit_lowers_the_sales_and_is_not_refunded_again(shop):
+    order(shop)
+    assert shop.take_back("o1", {2: 1}, outside_gateway=True).owed == eur(POT)
+    assert (at_provider(shop), owed(shop)) == (0, POT)
+    repay(shop)
+    assert sales(shop) == TOTAL - POT
+    with pytest.raises(CommandRefused, match="0 paid unit"):
+        refund(shop, lines={2: 1})
+    assert refund(shop).refunded == eur(TOTAL - POT)
+
+
+@pytest.mark.parametrize("by_card", [0, 200])
+def test_an_unpaid_refund_is_withdrawn_whole(shop, by_card):
+    order(shop, outside=TOTAL - by_card)
+    assert shop.handler.execute(c.RefundOrder("o1", lines={2: 1}), actor="staff").effect.refund_number == 1
+    assert shop.do(c.WithdrawRefund("o1", number=1)).effect.withdrawn == eur(POT)
+    assert not shop.do(c.WithdrawRefund("o1", number=1)).applied
+    assert (at_provider(shop), owed(shop), shop.items(), sales(shop)) == (0, 0, [], TOTAL)
+    assert refund(shop, lines={2: 1}).refund_number == 2
+
+
+def test_a_repaid_refund_cannot_be_withdrawn_but_a_later_one_can(shop):
+    order(shop, outside=TOTAL)
+    refund(shop, lines={1: 1})
+    repay(shop)
+    refund(shop, lines={1: 1})
+    with pytest.raises(CommandRefused, match="already paid"):
+        shop.do(c.WithdrawRefund("o1", number=1))
+    shop.do(c.WithdrawRefund("o1", number=2))
+    assert (owed(shop), sales(shop)) == (0, TOTAL - CUP)
+
+
+def test_refunds_in_both_accounts_share_one_sequence_of_numbers(shop):
+    order(shop)
+    numbers = [refund(shop, amount=100 + n, outside_gateway=n != 2).refund_number for n in (1, 2, 3)]
+    assert numbers == [1, 2, 3]
+    assert shop.do(c.WithdrawRefund("o1", number=3)).effect.withdrawn == eur(103)
+
+
+@pytest.mark.parametrize("earlier", [500, POT])
+@pytest.mark.parametrize("answer", ["deduct", "ignore"])
+@pytest.mark.parametrize("source", ["provider", "gateway", "outside"])
+def test_a_refund_of_goods_asks_about_money_that_named_none(shop, source, answer, earlier):
+    payment = order(shop, outside=TOTAL if source == "outside" else 0)
+    if source == "provider":
+        shop.provider.refund(payment, earlier)
+        shop.do(SyncPayment("o1"))
+    else:
+        refund(shop, amount=earlier)
+    with pytest.raises(CommandRefused) as refusal:
+        refund(shop, lines={2: 1})
+    assert refusal.value.code == "earlier_refund"
+
+    command = c.RefundOrder("o1", lines={2: 1}, earlier_refunds=answer)
+    assert [shop.handler.execute(command, actor="staff", key="k").status for _ in "12"] == ["applied", "duplicate"]
+    shop.work()
+    assert at_provider(shop) + owed(shop) == POT + (earlier if answer == "ignore" else 0)
+    with pytest.raises(CommandRefused, match="0 paid unit"):
+        shop.do(command)
+    if answer == "deduct":
+        refund(shop, lines={1: 1})
+        assert at_provider(shop) + owed(shop) == POT + CUP
+
+
+def test_a_withdrawal_undoes_a_deduction(shop):
+    order(shop)
+    refund(shop, amount=POT)
+    number = refund(shop, lines={2: 1}, earlier_refunds="deduct").refund_number
+    shop.do(c.WithdrawRefund("o1", number=number))
+    assert refund(shop, lines={1: 1}, earlier_refunds="deduct").refunded == eur(CUP - POT)
+
+
+@pytest.mark.parametrize("earlier", [CUP, 1000])
+@pytest.mark.parametrize("answer", ["deduct", "ignore", "withdraw"])
+def test_a_return_that_waits_for_a_refund_at_the_provider_has_one_item(shop, answer, earlier):
+    shop.provider.refund(order(shop), earlier)
+    shop.take_back("o1", {1: 2})
+    assert shop.items() == ["refund-1"]
+    effect = (
+        shop.do(c.WithdrawRefund("o1", number=1)).effect if answer == "withdraw" else decide(shop, "refund-1", answer)
+    )
+    total = 2 * CUP + (earlier if answer == "ignore" else 0)
+    assert (effect.refunded, at_provider(shop), sales(shop)) == (eur(total - earlier), total, TOTAL - total)
+    assert shop.items() == ([f"shortfall-{earlier}"] if answer == "ignore" else [])
+    assert not shop.dead_letters()
+    with pytest.raises(CommandRefused, match="0 paid unit"):
+        refund(shop, lines={1: 1})
+
+
+def test_the_withdrawal_of_a_waiting_refund_without_a_return_pays_nothing(shop):
+    shop.provider.refund(order(shop), 500)
+    refund(shop, lines={1: 2})
+    shop.do(c.WithdrawRefund("o1", number=1))
+    assert at_provider(shop) == 500
+
+
+def test_a_deduction_that_is_repeated_after_a_restore_pays_the_difference_once(shop):
+    shop.provider.refund(order(shop), 500)
+    refund(shop, lines={2: 1})
+    backup = shop.back_up()
+    decide(shop, "refund-1", "deduct")
+    shop.restore(backup)
+    shop.work()
+    decide(shop, "refund-1", "deduct")
+    assert at_provider(shop) == POT
+
+
+@pytest.mark.parametrize(("answer", "total"), [("deduct", POT), ("ignore", POT + 2000)])
+@pytest.mark.parametrize("item", ["refund-2", "deducted-2000"])
+def test_a_cancellation_asks_the_same_question(shop, item, answer, total):
+    payment = order(shop, pots=0)
+    if item == "refund-2":
+        refund(shop, amount=2000)
+    else:
+        shop.provider.refund(payment, 2000)
+    shop.do(c.CancelOrder("o1"))
+    assert shop.items() == [item]
+    decide(shop, item, answer)
+    assert (at_provider(shop), shop.items(), shop.dead_letters()) == (total, [], {})
+
+
+@pytest.mark.parametrize("outside", [0, TOTAL])
+def test_an_amount_close_to_the_price_of_cancelled_goods_needs_an_answer_after_the_last_parcel(shop, outside):
+    order(shop, outside=outside, pots=0)
+    shop.do(c.CancelOrder("o1"))
+    with pytest.raises(CommandRefused, match="already approved"):
+        refund(shop, amount=2400, reason="not_sent")
+    refund(shop, amount=2400, reason="not_sent", earlier_refunds="ignore")
+    assert at_provider(shop) + owed(shop) == POT + 2400
+
+
+def test_a_refund_that_is_settled_after_one_at_the_provider_counts_once(shop):
+    shop.provider.refund(order(shop), TOTAL)
+    refund(shop)
+    shop.do(c.SettleMoneyOwed("o1", item="refund-1", note="refunded at the provider"))
+    assert fold_order(shop.store.read_orders(["o1"])).refunded == TOTAL
