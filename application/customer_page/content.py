@@ -230,7 +230,7 @@ def _refunds(view: OrderView) -> tuple[Money, Money]:
     repaid = shop.refunded if shop.last_read else money.repaid
     owed_outside = money.owed_outside
     if shop.last_read or view.process.shop_changes:
-        owed_outside = min(owed_outside, max(0, outside_account(view).approved - repaid))
+        owed_outside = min(owed_outside, max(0, outside_account(view).reductions - repaid))
     unsent = money.unsent - amount_awaiting_decision(view)
     return view.money(money.refunded - at_provider + repaid), view.money(at_provider + unsent + owed_outside)
 

@@ -97,14 +97,12 @@ class CancelOrder(OrderCommand):
         units = self._requested(view)
         pending = by_line(view.order.cancelling_units)
         # Staff must repay what was paid outside the gateway, such as by gift card, and now pays for no goods.
-        owed = outside_account(view, pending + units).unused - outside_account(view, pending).unused
-        if view.process.shop.is_unpaid():  # the connected shop shows no payment
-            owed = 0
+        owed = outside_account(view, pending + units).unsent - outside_account(view, pending).unsent
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
         return replace(
             money_effects.of_cancellation(view, units, is_final=is_final),
             units=with_skus(view, units),
-            owed=view.money(owed) if owed else None,
+            owed=view.money(owed) if owed > 0 else None,
         )
 
     def notice(self, after: OrderView) -> str:

@@ -31,6 +31,7 @@ from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments.balance import outside_account, to_refund, to_release
 from orderwright.domain.process.payments.capture_amounts import value_remaining
+from orderwright.domain.process.payments.payer import joins_promise, promised_first
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream
@@ -57,7 +58,7 @@ class EditOrder(OrderCommand):
         remove: Quantities to remove by line number (from 1), such as `{2: 1}`.
         payment: The token of the payment method for a higher total. Only the difference is charged.
         paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
-            encrypted, like a note.
+            encrypted, like a note. Omit both to add the difference to an open invoice or to the cash on delivery.
         revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
         notify: Whether to email the customer once the edit is applied.
         note: An explanation, stored in the order's history.
@@ -112,6 +113,8 @@ class EditOrder(OrderCommand):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
         without_payment = structs.replace(edit, paid_by="")  # the amount due must not depend on how it is paid
         edit = structs.replace(edit, due=edit_rules.amount_due(view, without_payment))
+        if self._is_paid_later(view, edit):
+            edit = structs.replace(edit, paid_later=True, paid_by=promised_first(view.placed)[0].by)
         edit = structs.replace(edit, out_of_stock=edit_goods.preview(view, edit, context).out_of_stock)
         _require_shippable(view, edit)
         self._require_payment(view, edit, context)
@@ -127,7 +130,7 @@ class EditOrder(OrderCommand):
         value_after = value_remaining(edited).amount
         already_due = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
         refunded = money_or_none(view, to_refund(view, value_after) - already_due)
-        owed = outside_account(edited).unused - outside_account(view).unused  # paid elsewhere; staff repay it
+        owed = outside_account(edited).unsent - outside_account(view).unsent  # paid elsewhere; staff repay it
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -146,7 +149,7 @@ class EditOrder(OrderCommand):
             released=money_or_none(view, to_release(view, value_after) - to_release(view, value_before)),
             refunded=refunded,
             refund_condition=refund_condition(edited, refunded) if refunded else "",
-            owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
+            owed=money_or_none(view, owed),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),
             revision=edit_rules.revision(view),
@@ -162,6 +165,8 @@ class EditOrder(OrderCommand):
         is_same_token = stored.token in {edit.token, self.payment}  # earlier releases did not encrypt it
         payer = context.decrypt(stored.paid_by_note) if stored.paid_by_note else stored.paid_by
         is_same_request = _is_same_request(edit, stored) or _is_same_request(unscaled, stored)
+        if stored.paid_later:
+            return is_same_token and joins_promise(earlier.before, self.paid_by) and is_same_request
         return is_same_token and payer == (self.paid_by or "") and is_same_request
 
     def notice(self, after: OrderView) -> str:
@@ -176,6 +181,13 @@ class EditOrder(OrderCommand):
         if edit_rules.payment_must_wait(after):
             awaited = "the risk check, any fraud hold and any earlier custom step allow its payment"
         return "; ".join(filter(None, (f"the edit takes effect once {awaited}", packed)))
+
+    def _is_paid_later(self, view: OrderView, edit: EditRequested) -> bool:
+        """Return whether the difference is added to the awaited payment. The first parcel collects for downloads."""
+        adds_download = any(line.digital for line in edit.lines)
+        if edit.token or not edit.due or (adds_download and view.placed.cash_on_delivery and view.handed_over()):
+            return False
+        return outside_account(view).awaited > 0 and joins_promise(view, self.paid_by)
 
     def _require_editable(self, view: OrderView) -> None:
         revision = edit_rules.revision(view)

@@ -8,8 +8,8 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.events import ShopChange, ShopChangeDetected
-from orderwright.domain.process.payments.balance import outside_account
-from orderwright.domain.process.payments.cash_on_delivery import MAY_SHOW_PAYMENT
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.payer import MAY_SHOW_PAYMENT
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, needs_review
 
@@ -49,7 +49,10 @@ class FlagShopChange(OrderCommand):
         is_known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
         is_for_review = needs_review(view, self.change)
         is_refund_after_shipping = self.change.suggests_refund and has_shipped(view)
-        may_create_debt = self.change in MAY_SHOW_PAYMENT and outside_account(view).uncollected > 0
+        has_unpaid_cash = (
+            view.placed.cash_on_delivery and balance(view).paid_elsewhere < view.placed.settled_elsewhere()
+        )
+        may_create_debt = self.change in MAY_SHOW_PAYMENT and has_unpaid_cash
         if is_known or not (is_for_review or is_refund_after_shipping or may_create_debt):
             return ()
         by = context.actor

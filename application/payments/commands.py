@@ -17,10 +17,16 @@ from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import AwaitedPaymentReceived, OrderView
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
-from orderwright.domain.process.payments import unpaid_parcels
-from orderwright.domain.process.payments.amount_due import due_before_shipping, record_payment
+from orderwright.domain.process.payments import awaited_payment, unpaid_parcels
+from orderwright.domain.process.payments.amount_due import (
+    due_before_shipping,
+    is_held_for_transfer,
+    record_awaited_payment,
+    record_payment,
+)
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
@@ -80,10 +86,13 @@ class CollectPayment(OrderCommand):
     order that is on hold after a declined payment, `elsewhere` records the whole amount due, and the order then ships
     without a charge. That requires `amount` if any of the order's goods have shipped unpaid.
 
+    If no payment has failed, `elsewhere` records money that the order awaits, as for an invoice. Its `amount` can be a
+    part of that money, or as much as the original invoice.
+
     Args:
         order_id: The shop's order ID.
         how: How to resolve the unpaid amount.
-        amount: What the customer paid elsewhere, in minor units. The command is refused if another amount is due.
+        amount: What the customer paid elsewhere, in minor units. After a failed payment, it must be the amount due.
         note: An explanation, stored in the order's history.
     """
 
@@ -94,6 +103,7 @@ class CollectPayment(OrderCommand):
         orders.HoldReleased,
         orders.AssignmentExtended,
         orders.PaidElsewhere,
+        AwaitedPaymentReceived,
     )
 
     how: Collection = Collection.AGAIN
@@ -112,6 +122,9 @@ class CollectPayment(OrderCommand):
         due = due_before_shipping(view)
         has_unpaid_goods = bool(unpaid_parcels.unpaid_parcel_numbers(view) or cancelled_surplus(view))
         if self.how is Collection.ELSEWHERE:
+            has_failed_payment = has_unpaid_goods or (due and not is_held_for_transfer(view))
+            if not has_failed_payment and (awaited_payment.most_receivable(view) or view.process.receipts):
+                return self._record_awaited(view, context)
             # Without an amount, the repetition of a parcel's settlement must not also pay for the remaining goods.
             is_unambiguous = self.amount is None and not (has_unpaid_goods or view.payment.settled)
             if due and (is_unambiguous or self.amount == due.amount):
@@ -132,6 +145,20 @@ class CollectPayment(OrderCommand):
         if self.amount and not settled and self.amount != view.payment.collected_elsewhere:
             raise CommandRefused("nothing is due, and another amount is already recorded", field="amount")
         return changes
+
+    def _record_awaited(self, view: OrderView, context: CommandContext) -> Changes:
+        awaited = balance(view).awaited
+        receipts = {receipt.amount.amount for receipt in view.process.receipts}
+        repeats_receipt = receipts and not awaited and self.amount in {None, *receipts}
+        repeats_settlement = view.payment.settled and self.amount in {None, view.payment.collected_elsewhere}
+        repeats_other = (repeats_settlement or self._repeats_payment(context)) and self.amount != awaited
+        if repeats_receipt or repeats_other:
+            return ()
+        is_unambiguous = awaited and not (view.placed.cash_on_delivery or awaited_payment.invoice_in_question(view))
+        if not (self.amount or is_unambiguous):
+            raise CommandRefused("give the amount that the customer has paid", field="amount")
+        note = context.encrypt(view, self.note)
+        return record_awaited_payment(view, self.amount or awaited, by=context.actor, note=note, now=context.now)
 
     def _repeats_payment(self, context: CommandContext) -> bool:
         return any(self.amount in {None, paid.amount.amount} for paid in context.recorded(orders.PaidElsewhere))
@@ -182,7 +209,7 @@ class CollectPayment(OrderCommand):
         return unpaid_parcels.settle(view, settlement, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        if paid := change.find(orders.PaidElsewhere):
+        if paid := change.find(orders.PaidElsewhere) or change.find(AwaitedPaymentReceived):
             return Effect(settled=paid[0].amount)
         accepted = change.find(orders.AssignmentExtended)  # cancelled goods that now count as a shipment
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
@@ -199,7 +226,7 @@ class CollectPayment(OrderCommand):
         recorded = self.effect(earlier).settled
         if recorded and self.amount not in {None, recorded.amount}:
             return False
-        if earlier.find(orders.PaidElsewhere):
+        if earlier.find(orders.PaidElsewhere) or earlier.find(AwaitedPaymentReceived):
             return self.how is Collection.ELSEWHERE
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value

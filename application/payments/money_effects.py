@@ -13,12 +13,15 @@ from orderwright.application.commands.command import Transition
 from orderwright.application.commands.result import Effect
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process.core.context import after
+from orderwright.domain.process.payments import payer
 from orderwright.domain.process.payments.balance import (
     awaits_recovery,
     balance,
     foreign_money,
     funding,
+    outside_account,
     to_charge,
     to_refund,
     to_release,
@@ -106,6 +109,16 @@ def of_release(change: Transition) -> Effect:
         unpaid=money_or_none(view, paid.unpaid),
         disputed=money_or_none(view, disputed),
     )
+
+
+def newly_owed(change: Transition) -> Money | None:
+    """Return the outside part of an approved refund, as far as the shop has received that money."""
+    approved = sum(refund.amount.amount for refund in change.find(OutsideRefundApproved))
+    paid = change.before.paid_order()
+    if not payer.promised(paid.placed):
+        return money_or_none(paid, approved)
+    refunded = after(paid, tuple((stream, (event,)) for stream, event in change.events))
+    return money_or_none(paid, min(approved, outside_account(refunded).unsent - outside_account(paid).unsent))
 
 
 def money_or_none(view: OrderView, amount: int) -> Money | None:

@@ -20,7 +20,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import EarlierRefundsDecided, OrderView, OutsideRefundApproved, OutsideRefundWithdrawn
 from orderwright.domain.process.core.context import Changes, on_payment
-from orderwright.domain.process.payments import lost_refunds, refund_decisions, refunds, uncollected_cash
+from orderwright.domain.process.payments import cash_on_delivery, lost_refunds, refund_decisions, refunds
 from orderwright.domain.process.payments.approved_refunds import ApprovedRefund, next_number, refunds_by_number
 from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, ask, open_questions
 from orderwright.domain.process.payments.refund_limits import order_limit
@@ -79,7 +79,7 @@ class RefundOrder(OrderCommand):
         require_bundles(view, self.lines, refundable, "paid and left to refund", "not_refundable")
         quantities = by_line(as_units(view, self.lines))
         if self.amount is None:
-            uncollected_cash.require_collected(view, quantities, refundable, shipping=self.shipping)
+            cash_on_delivery.require_collected(view, quantities, refundable, shipping=self.shipping)
         request = refunds.RefundRequest(
             request_digest=self._digest(context),
             earlier_refunds=self.earlier_refunds,

@@ -21,7 +21,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.payment.failed_refunds import refunded_total
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process.core.events import MoneyOwedSettled
+from orderwright.domain.process.core.events import AwaitedPaymentReceived, MoneyOwedSettled, ReplacementUnpaid
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.streams import fulfillment_number
@@ -552,7 +552,7 @@ _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = 
 _BALANCE_EVENTS = frozenset[type[Any]](
     {
         *get_args(payments.PaymentEvent),
-        *(orders.OrderEdited, orders.PaidElsewhere),
+        *(orders.OrderEdited, orders.PaidElsewhere, AwaitedPaymentReceived, ReplacementUnpaid),
         *(MoneyOwedSettled, ShopOrderRead, ShopRefundRecorded),
     }
 ) - {

@@ -11,7 +11,7 @@ from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.core.context import Changes, on_box, on_returns
-from orderwright.domain.process.payments import uncollected_cash
+from orderwright.domain.process.payments import payer
 from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.returns import ParcelProblem, Resolution
@@ -110,7 +110,7 @@ class ResolveParcel(SettlingCommand):
         return changes + restocking.receive(Transition.of(view, changes).after, receipt, context)
 
     def notice(self, after: OrderView) -> str:
-        is_unpaid = any(self.parcel in {None, number} for number in uncollected_cash.by_parcel(after))
+        is_unpaid = any(self.parcel in {None, number} for number in payer.unpaid_cash(after))
         if is_unpaid and self.resolution is Resolution.REFUND:
             return "the parcel collected no cash on delivery, so the refund covers only what was paid in advance"
         return ""

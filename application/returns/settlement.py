@@ -10,6 +10,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import one_of, positive
 from orderwright.application.orders.commands import index_recipient, with_address
+from orderwright.application.payments.money_effects import newly_owed
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.application.submission.order_update_validation import parse_text
 from orderwright.domain.errors import CommandRefused
@@ -97,7 +98,7 @@ class SettlingCommand(OrderCommand):
             return_number=number,
             units=with_skus(change.before, by_line(units)),
             refunded=sum(shares[1:], shares[0]) if shares else None,
-            owed=next((refund.amount for refund in approved), None),
+            owed=newly_owed(change) if approved else None,
             replacement_id=next((decode_id(placed.order_id) for placed in change.find(OrderPlaced)), None),
         )
 

@@ -229,7 +229,7 @@ def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> i
     has_kept_only_downloads = view.order.is_ending() and not draft.shipped()
     if is_ended_in_shop or is_cancelled_here:  # no goods have shipped, so every refund counts toward the debt
         return max(by_new_refund, min(refunded, total_debt(view)) - draft.new_read.explained)
-    explained_by_cancellations = max(0, draft.new_read.explained - outside_account(view).approved)
+    explained_by_cancellations = max(0, draft.new_read.explained - outside_account(view).reductions)
     for_cancelled = min(returns.refunded_for_cancelled_units(draft, order) - explained_by_cancellations, unexplained)
     if has_kept_only_downloads:  # any other itemized refund may be for a download
         return max(by_new_refund, min(max(for_unknown_goods, for_cancelled), unsettled_debt(view)))

@@ -208,7 +208,9 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
         lines=edit.lines,
         bundles=edit.bundles,
         total=replace(placed.total, amount=total),
-        settled=SettledElsewhere(by=edit.paid_by, amount=edit.due) if edit.paid_by else None,
+        settled=SettledElsewhere(by=edit.paid_by, amount=edit.due, paid_later=edit.paid_later)
+        if edit.paid_by
+        else None,
         at=at,
     )
 

@@ -368,9 +368,10 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     `due` is the amount, in minor units, that the order's payment does not cover. It is charged to `token`, or the shop
     has collected it as `paid_by` says. `out_of_stock` lists the added units that were not available at this time.
     For `bundles`, see `OrderPlaced`. If a person typed `paid_by`, that text is encrypted in `paid_by_note`.
+    With `paid_later`, nobody has collected `due` yet: it is added to the order's invoice or cash on delivery.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     number: int
     units: tuple[Units, ...]
@@ -382,6 +383,7 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     token: str = ""
     paid_by: str = ""
     paid_by_note: Note = ""
+    paid_later: bool = False
     notify: bool = False
     out_of_stock: tuple[Units, ...] = ()
     bundles: tuple[BundleLine, ...] = ()
@@ -399,7 +401,10 @@ class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
     `total` is the order's new total, and `settled` the part of the increase that the shop collected itself. For the
     other fields, see `LinesCancelled`. `reduced` and `backorders` can include units of the appended lines.
+    If `settled` is `paid_later`, it also raises any `cash_on_delivery` of the order.
     """
+
+    SCHEMA = 2
 
     number: int
     units: tuple[Units, ...]

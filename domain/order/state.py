@@ -59,6 +59,7 @@ class Order(Struct, frozen=True, kw_only=True):
     payment_token: str = ""  # empty until the original token is replaced
     former_tokens: tuple[str, ...] = ()
     has_late_payment: bool = False  # `PaidElsewhere` has added to `placed.settled`, possibly after a capture
+    late_payments: tuple[tuple[datetime, int], ...] = ()  # the time and amount of those, and of edits paid elsewhere
 
     # Holds
     holds: Mapping[str, Hold] = field(default_factory=dict)  # the active ones by name; see `holds.py`
@@ -290,6 +291,9 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
     if placed is None:
         return order
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
+    if event.settled and not event.settled.paid_later:
+        order = replace(order, late_payments=(*order.late_payments, (event.at, event.settled.amount)))
+    added_cash = event.settled.amount if event.settled and event.settled.paid_later and placed.cash_on_delivery else 0
     adds_after_allocation = bool(event.lines and order.plans)
     must_wait_for_added = adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE
     increase = event.total.amount - placed.total.amount
@@ -304,6 +308,7 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
             bundles=placed.bundles + event.bundles,
             total=event.total,
             settled=settled,
+            cash_on_delivery=placed.cash_on_delivery + added_cash,
         ),
         original=order.original or placed,
         cancelled=cancelled,
@@ -385,7 +390,11 @@ def _apply_paid_elsewhere(order: Order, event: events.PaidElsewhere) -> Order:
         return replace(placed, settled=(*placed.settled, event.settled)) if placed else None
 
     return replace(
-        order, placed=with_payment(order.placed), original=with_payment(order.original), has_late_payment=True
+        order,
+        placed=with_payment(order.placed),
+        original=with_payment(order.original),
+        has_late_payment=True,
+        late_payments=(*order.late_payments, (event.at, event.amount.amount)),
     )
 
 

@@ -7,6 +7,7 @@ when each step runs, and `steps/` registers and starts it. An import contract in
 from types import ModuleType as _Module
 
 from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
+from orderwright.domain.process.core.events import AwaitedPaymentReceived as AwaitedPaymentReceived
 from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
 from orderwright.domain.process.core.events import EarlierRefundsDecided as EarlierRefundsDecided
@@ -16,6 +17,7 @@ from orderwright.domain.process.core.events import OutsideRefundApproved as Outs
 from orderwright.domain.process.core.events import OutsideRefundWithdrawn as OutsideRefundWithdrawn
 from orderwright.domain.process.core.events import ProcessEvent as ProcessEvent
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
+from orderwright.domain.process.core.events import ReplacementUnpaid as ReplacementUnpaid
 from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived
 from orderwright.domain.process.core.events import ShopChange as ShopChange
 from orderwright.domain.process.core.events import StepDiscarded as StepDiscarded

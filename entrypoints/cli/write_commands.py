@@ -84,6 +84,7 @@ SENTENCES = {
 """The sentence that reports an applied command, by the command's `operation`."""
 
 _VARIANTS = {
+    ("collect", "AwaitedPaymentReceived"): "the payment {was} recorded",
     ("collect", "PaidElsewhere"): "the payment made elsewhere {was} recorded",
     ("return", "ReturnApproved"): "{return} {was} created and approved",
     ("return-receive", "ReturnSettled"): "{return} {was} received and settled",

@@ -127,6 +127,7 @@ from orderwright.domain.payment.events import VoidFailed as VoidFailed
 from orderwright.domain.payment.events import VoidStarted as VoidStarted
 from orderwright.domain.personal import Sealed as Sealed
 from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
+from orderwright.domain.process.core.events import AwaitedPaymentReceived as AwaitedPaymentReceived
 from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
 from orderwright.domain.process.core.events import EarlierRefundsDecided as EarlierRefundsDecided
@@ -136,6 +137,7 @@ from orderwright.domain.process.core.events import OutsideRefundApproved as Outs
 from orderwright.domain.process.core.events import OutsideRefundWithdrawn as OutsideRefundWithdrawn
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
 from orderwright.domain.process.core.events import RecoveryRequested as RecoveryRequested
+from orderwright.domain.process.core.events import ReplacementUnpaid as ReplacementUnpaid
 from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived
 from orderwright.domain.process.core.events import ShopChange as ShopChange
 from orderwright.domain.process.core.events import ShopChangeDetected as ShopChangeDetected

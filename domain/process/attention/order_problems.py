@@ -27,6 +27,7 @@ from orderwright.domain.process.custom_steps import attention as custom_steps
 from orderwright.domain.process.edits import attention as edits
 from orderwright.domain.process.orders import attention as orders
 from orderwright.domain.process.payments import attention as payments
+from orderwright.domain.process.payments.awaited_payment import question_items
 from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.payments.expiry import expiry_items
 from orderwright.domain.process.payments.money_owed import money_owed
@@ -97,6 +98,7 @@ def failure_item(order_id: str, error: Exception) -> Item:
 def order_rules() -> tuple[Rule, ...]:
     return (
         money_owed,
+        question_items,
         _unpaid_items,
         shipping.shipped_after_cancel_items,
         shipping.surplus_items,

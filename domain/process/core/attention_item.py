@@ -109,6 +109,7 @@ class Condition(StrEnum):
     NOT_CAPTURED_AND_GOODS_BACK = auto()  # only in items that earlier releases stored
     ORIGINAL_ARRIVED = auto()
     DIFFERENCE_IS_PAID = auto()
+    NOT_PAID = auto()
 
     @property
     def clause(self) -> str:
@@ -288,6 +289,7 @@ _CLAUSES = {
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.PAID_ELSEWHERE: "the customer has paid that amount another way",
+    Condition.NOT_PAID: "the customer has not paid",
     Condition.DIFFERENCE_IS_PAID: "the customer has paid the difference, or pays it on delivery",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
     Condition.ORIGINAL_ARRIVED: "the lost goods have reached the customer after all",

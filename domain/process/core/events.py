@@ -319,6 +319,38 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
         return Text(self.amount, f" owed ({self.debt}) recorded as settled")
 
 
+class AwaitedPaymentReceived(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """Staff recorded that promised money has arrived, such as the transfer for an invoice.
+
+    `instead_of_cash` is the part of `amount` that parcels no longer collect on delivery, in minor units. It does not
+    apply to the `ended_parcels`, which had already arrived, been lost or come back.
+    """
+
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+    instead_of_cash: int = 0
+    ended_parcels: tuple[int, ...] = ()
+
+    def _summary(self) -> str:
+        return Text("awaited payment of ", self.amount, " received")
+
+
+class ReplacementUnpaid(TimelineEvent, frozen=True, kw_only=True):
+    """The replacement `order_id` did not collect `amount` of this order's cash on delivery.
+
+    A later event for the same replacement includes the earlier ones.
+    """
+
+    order_id: str
+    amount: Money
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text(self.amount, " of cash on delivery not collected by a replacement")
+
+
 class RecoveryRequested(TimelineEvent, frozen=True, kw_only=True):
     """The database was restored or failed over. The order waits until it has been compared with the providers."""
 
@@ -362,6 +394,8 @@ ProcessEvent = (
     | OutsideRefundWithdrawn
     | EarlierRefundsDecided
     | MoneyOwedSettled
+    | AwaitedPaymentReceived
+    | ReplacementUnpaid
     | ShopChangeDetected
     | RecoveryRequested
     | RecoveryChecked

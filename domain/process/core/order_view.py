@@ -72,6 +72,8 @@ class Process(Struct, frozen=True, kw_only=True):
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     settled_by_connector: int = 0  # the part of `settled` that a connected shop has refunded or will never collect
     repayments: tuple[process_events.MoneyOwedSettled, ...] = ()  # the events that `settled` adds up
+    receipts: tuple[process_events.AwaitedPaymentReceived, ...] = ()
+    unpaid_replacements: Mapping[str, int] = field(default_factory=dict)  # the cash that each did not collect
     delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
@@ -236,6 +238,11 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             return replace(process, refund_decisions=(*process.refund_decisions, event))
         case process_events.MoneyOwedSettled():
             return _apply_settlement(process, event)
+        case process_events.AwaitedPaymentReceived():
+            return replace(process, receipts=(*process.receipts, event))
+        case process_events.ReplacementUnpaid():
+            unpaid = {**process.unpaid_replacements, event.order_id: event.amount.amount}
+            return replace(process, unpaid_replacements=unpaid)
         case process_events.RecoveryRequested():
             return replace(process, recovery=replace(process.recovery, requested_at=event.at))
         case process_events.RecoveryChecked():

@@ -31,7 +31,7 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
             advice += Text(" Unless it was already refunded, the ", due, f" paid for the edit {fate}.")
         elif surcharge and surcharge.void_failed:
             advice += Text(" Its authorization of ", due, " was not voided, so check it at the payment provider.")
-        elif request.paid_by:  # the shop collected the money outside the gateway
+        elif request.paid_by and not request.paid_later:  # the shop collected the money outside the gateway
             advice += Text(" Pay back the ", due, " that you have collected for the edit.")
             to_pay_back = view.money(request.due)
         elif request.token and not (surcharge or edit.refusal.code):

@@ -1,4 +1,4 @@
-"""Find what a customer must pay after a failed payment, and end the order's hold once that is paid or no longer due.
+"""Find what a customer must pay before a held order ships, and end the hold once that is paid or no longer due.
 
 The customer's email and page, the needs-attention item and `CollectPayment` all read the amount here. Once the hold
 ends, the order records an authorization of zero, which needs no gateway call.
@@ -13,6 +13,7 @@ from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import awaited_payment
 from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.streams import order_stream
@@ -20,8 +21,8 @@ from orderwright.domain.values import Money
 
 
 def amount_due(view: OrderView) -> AmountDue | None:
-    """Return the payment that the order is held for, if the gateway has declined it or has ended its authorization."""
-    if not _is_held_for_payment(view) or not (due := balance(view).due):
+    """Return the payment that the order is held for: a transfer, or one that the gateway has declined or ended."""
+    if not _is_held_for_payment(view) or not (due := _open_amount(view)):
         return None
     hold = view.order.holds[HoldReason.AWAITING_PAYMENT]
     deadline = hold.until if view.has_unshipped_goods() else None
@@ -31,13 +32,39 @@ def amount_due(view: OrderView) -> AmountDue | None:
 def due_from_customer(view: OrderView) -> AmountDue | None:
     """Return the payment to ask the customer for. Never ask a customer who may have paid already."""
     may_have_paid = is_unverified(view) or HoldReason.RECOVERY in view.order.holds
-    return amount_due(view) if view.payment.declined and not may_have_paid else None
+    is_requested = view.payment.declined or is_held_for_transfer(view)
+    return amount_due(view) if is_requested and not may_have_paid else None
 
 
 def due_before_shipping(view: OrderView) -> Money | None:
     """Return the amount that `record_payment` accepts. If all goods have shipped, `unpaid_parcels.py` applies."""
     due = amount_due(view)
     return due.amount if due and view.has_unshipped_goods() else None
+
+
+def is_held_for_transfer(view: OrderView) -> bool:
+    return HoldReason.AWAITING_PAYMENT in view.order.holds and view.placed.wait_for_payment
+
+
+def recordable_payment(view: OrderView) -> Money | None:
+    """Return the amount that staff most likely record as paid elsewhere, or None if they can record none."""
+    if due := due_before_shipping(view):
+        return due
+    limit = awaited_payment.most_receivable(view)
+    if not limit:
+        return None
+    amount = awaited_payment.invoice_in_question(view) or balance(view).awaited
+    if not (amount or view.process.receipts):  # a transfer can still arrive for a cancelled order
+        amount = limit
+    return view.money(amount) if amount else None
+
+
+def record_awaited_payment(view: OrderView, amount: int, *, by: str, note: Note, now: datetime) -> Changes:
+    """Record promised money, and end the hold that waits for it once all has arrived. Raises `CommandRefused`."""
+    changes = awaited_payment.receive(view, amount, by=by, note=note, now=now)
+    if is_held_for_transfer(view) and amount >= _open_amount(view) and not view.order.is_ending():
+        changes += on_order(view, ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="", by=by, at=now))
+    return changes
 
 
 def record_payment(view: OrderView, amount: Money, *, by: str, note: Note, now: datetime) -> Changes:
@@ -54,14 +81,19 @@ def record_payment(view: OrderView, amount: Money, *, by: str, note: Note, now: 
 
 def release_if_nothing_due(view: OrderView, now: datetime) -> Changes:
     """End the hold if the money that the shop has, such as a gift card payment, covers the remaining goods."""
-    if not _is_held_for_payment(view) or is_unverified(view) or balance(view).due:
+    if not _is_held_for_payment(view) or is_unverified(view) or _open_amount(view):
         return ()
     return on_order(view, ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="nothing is due", by="payment", at=now))
 
 
+def _open_amount(view: OrderView) -> int:
+    money = balance(view)
+    return money.awaited if is_held_for_transfer(view) else money.due
+
+
 def _is_held_for_payment(view: OrderView) -> bool:
     has_failed = view.payment.declined is not None or view.payment.can_collect_nothing()
-    return has_failed and HoldReason.AWAITING_PAYMENT in view.order.holds
+    return is_held_for_transfer(view) or (has_failed and HoldReason.AWAITING_PAYMENT in view.order.holds)
 
 
 def _has_expired(payment: Payment, held_at: datetime) -> bool:

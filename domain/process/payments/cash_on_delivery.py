@@ -1,8 +1,6 @@
-"""Calculate what the carrier or the store must collect when the customer receives a parcel.
+"""Say what the carrier or the store must collect for a parcel, and what a claim does with cash that it did not collect.
 
-Each parcel collects the price of its own goods, so the amounts do not depend on which parcel leaves first. The first
-parcel also collects shipping, fees and digital goods, less what the customer has paid in advance. If the amount cannot
-be derived from the order, the result gives the reason instead of an amount.
+If the amount cannot be derived from the order, the packer gets the reason instead of an amount.
 """
 
 from collections import Counter
@@ -12,15 +10,21 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.context import Changes, after
+from orderwright.domain.process.core.events import ReplacementUnpaid
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import parcel_cash, payer
+from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
 from orderwright.domain.process.shops.changes import was_imported_unpaid
+from orderwright.domain.returns import ReturnSettled
+from orderwright.domain.streams import process_stream
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units, by_line
 
-MAY_SHOW_PAYMENT = frozenset({ShopChange.EDITED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED})
-"""The changes after which the customer may have paid in the shop. An import reports a payment as an edit."""
+ORIGINAL_DELIVERED = "original-delivered"
+"""The name of the hold on a replacement whose original parcel has arrived after all."""
 
 
 class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
@@ -53,20 +57,22 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
     if parcel.has_left() or parcel.stood_down or _is_paid_in_shop(view):
         return None
     if not placed.cash_on_delivery:
-        return PaymentOnDelivery(kind="unpaid")
+        is_recorded = view.process.receipts and not outside_account(view).awaited
+        return None if is_recorded else PaymentOnDelivery(kind="unpaid")
     if reason := _doubt(view):
         return PaymentOnDelivery(kind="check", reason=reason)
-    amount = due_for_parcel(view, number, units)
+    amount = parcel_cash.shares(view, {number: by_line(units)}).get(number)
     return PaymentOnDelivery(kind="collect", amount=view.money(amount)) if amount else None
 
 
-def due_for_parcel(view: OrderView, number: int, units: Sequence[Units] = ()) -> int:
-    """Return the parcel's share of the order's cash on delivery, whether or not the parcel has left."""
-    sequence = _parcels_in_sequence(view)
-    earlier = Counter[int]()
-    for other in sequence[: sequence.index(number)] if number in sequence else sequence:
-        earlier += by_line(view.fulfillments[other].units)
-    return _due(view, earlier + by_line(units or view.fulfillments[number].units)) - _due(view, earlier)
+def due_for_parcel(view: OrderView, number: int) -> int:
+    """Return what a parcel collects, also after it has left. The result is 0 if the amount is in doubt."""
+    if not view.placed.cash_on_delivery or _doubt(view):
+        return 0
+    read = view.process.shop.last_read
+    if read and _is_paid_in_shop(view) and not read.is_paid_on_delivery:
+        return 0
+    return parcel_cash.shares(view).get(number, 0)
 
 
 def amount_to_collect(view: OrderView, number: int) -> Money | None:
@@ -75,38 +81,76 @@ def amount_to_collect(view: OrderView, number: int) -> Money | None:
     return payment.amount if payment else None
 
 
-def never_collected(view: OrderView, unused: int) -> int:
-    """Return the part of the `unused` outside money that is cash on delivery, and that no parcel collects.
-
-    It is 0 if the customer may have paid anyway, so that a person decides. A connected shop reports the payment itself.
-    """
-    if not view.placed.cash_on_delivery or view.process.shop.last_read:
+def cash_for_replacement(view: OrderView, settled: ReturnSettled) -> int:
+    """Return the cash that the replacement takes over from the parcel. `view` may include the settlement."""
+    claim = view.returns.by_number[settled.number].claim
+    if not (claim and view.placed.cash_on_delivery):
         return 0
-    has_shipped_cancelled_goods = any(parcel.sent_report for parcel in view.fulfillments.values())
-    if may_have_paid_in_shop(view) or has_shipped_cancelled_goods:
+    units = by_line(settled.units)
+    if not claim.parcel:  # the cancelled units of a replacement
+        return parcel_cash.price(view, units)
+    undelivered_at = view.fulfillments[claim.parcel].undelivered_at
+    if not view.fulfillments[claim.parcel].undelivered or (undelivered_at and settled.at < undelivered_at):
         return 0
-    return min(view.placed.cash_on_delivery, max(0, unused - _paid_late(view)))
+    earlier = parcel_cash.reshipped_units(view, claim.parcel, before=settled.number)
+    total = parcel_cash.passed_on(view, claim.parcel, earlier + units)
+    return total - parcel_cash.passed_on(view, claim.parcel, earlier)
 
 
-def may_have_paid_in_shop(view: OrderView) -> bool:
-    """Return whether a later export of an imported order suggests a payment."""
-    return any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
+def due_for_replacement(view: OrderView, number: int, settled: ReturnSettled | None = None) -> int:
+    """Return what the replacement for claim `number` collects, or 0 if that is in doubt. Pass a new settlement too."""
+    item = view.returns.by_number[number]
+    settled = settled or item.settlement
+    if not (settled and item.claim and view.placed.cash_on_delivery) or _doubt(view):
+        return 0
+    is_unpaid = not item.claim.parcel or payer.is_unpaid_parcel(view, item.claim.parcel)
+    return cash_for_replacement(view, settled) if is_unpaid else 0
 
 
-def _paid_late(view: OrderView) -> int:
-    """Return the outside payments that may have followed a shipment, whose parcel then collected its full amount."""
-    departures = _departures(view)
-    late = 0
-    for edit in view.order.edits:
-        if edit.request.paid_by and edit.applied_at and departures and min(departures) <= edit.applied_at:
-            late += edit.request.due
-    if view.order.has_late_payment:
-        late += sum(part.amount for part in view.placed.settled if part.by == "elsewhere")
-    return late
+def report_unpaid_replacement(view: OrderView, paid: OrderView, now: datetime) -> Changes:
+    """Tell the `paid` order how much of its cash the replacement `view` does not collect."""
+    if not (view.returns.link and view.placed.cash_on_delivery):
+        return ()
+    cancelled = by_line(view.order.cancelled) - parcel_cash.reshipped_units(view, parcel_cash.NO_PARCEL)
+    amount = parcel_cash.price(view, cancelled) + sum(payer.unpaid_cash(view).values())
+    for number in view.fulfillments:  # a claim for some units does not record the parcel as undelivered
+        if payer.is_awaited_parcel(view, number):
+            amount += parcel_cash.price(view, view.returns.claimed(number) - parcel_cash.reshipped_units(view, number))
+    if amount == paid.process.unpaid_replacements.get(view.order_id, 0):
+        return ()
+    event = ReplacementUnpaid(order_id=view.order_id, amount=paid.money(amount), at=now)
+    return ((process_stream(paid.order_id), (event,)),)
 
 
-def _departures(view: OrderView) -> list[datetime]:
-    return [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at and parcel.warehouse()]
+def to_withhold(view: OrderView, paid: OrderView, settled: ReturnSettled) -> int:
+    """Return the most that a claim's refund must omit, because the customer never paid it for the order `paid`."""
+    claim = view.returns.by_number[settled.number].claim
+    if not (claim and view.placed.cash_on_delivery):
+        return 0
+    if not view.returns.link:
+        return payer.cash_to_withhold(view) if claim.parcel in payer.unpaid_cash(view) else 0
+    if claim.parcel and parcel_cash.has_arrived(view, claim.parcel):
+        return 0
+    return payer.cash_to_withhold(after(paid, report_unpaid_replacement(view, paid, settled.at)))
+
+
+def require_collected(view: OrderView, quantities: Counter[int], refundable: Counter[int], *, shipping: bool) -> None:
+    """Refuse a refund without a claim if it includes unpaid cash. Without units and shipping, it is for everything."""
+    unpaid = list(payer.unpaid_cash(view))
+    if not unpaid:
+        return
+    if quantities or shipping:
+        unclaimed = [by_line(view.fulfillments[number].units) - view.returns.claimed(number) for number in unpaid]
+        in_unpaid_parcels = sum(unclaimed, Counter[int]())
+        has_unpaid_units = bool((quantities - (refundable - in_unpaid_parcels)) & in_unpaid_parcels)
+        has_unpaid_shipping = shipping and next(iter(parcel_cash.shares(view))) in unpaid
+        if not ((has_unpaid_units or has_unpaid_shipping) and payer.cash_to_withhold(view)):
+            return
+    raise CommandRefused(
+        f"parcel {unpaid[0]} collected no cash on delivery, so this refund includes money that the customer never paid. "
+        "Refund the parcel instead, which deducts that money, or select only what the customer has paid for",
+        code="not_refundable",
+    )
 
 
 def _is_paid_in_shop(view: OrderView) -> bool:
@@ -115,14 +159,16 @@ def _is_paid_in_shop(view: OrderView) -> bool:
     return read is not None and not read.is_unpaid and read.status != "unpaid"
 
 
-def _doubt(view: OrderView) -> str:
+def _doubt(view: OrderView) -> str:  # noqa: PLR0911 - one case per reason
     """Return why the order's own prices may not be what the customer owes, or an empty string."""
     shop = view.process.shop
-    if view.returns.link:
+    if view.returns.link and not view.returns.link.to_collect:
         return "this replaces a cash on delivery parcel that was not delivered"
+    if any(hold.name == ORIGINAL_DELIVERED for hold in view.order.all_holds):
+        return "the original parcel was delivered after all"
     if any(change.needs_review for change in view.process.shop_changes):
         return "the order or its payment changed in the shop"
-    has_partial_payment = shop.last_read is not None and not shop.is_unpaid()
+    has_partial_payment = shop.last_read is not None and not (shop.is_unpaid() or _is_paid_in_shop(view))
     is_payment_in_doubt = any(conflict.is_payment_in_doubt for conflict in shop.conflicts)
     if has_partial_payment or is_payment_in_doubt or shop.unexplained_refunds():
         return "the shop shows a payment, a refund or a warning about the payment"
@@ -149,33 +195,6 @@ def _may_have_moved_advance_payment(view: OrderView) -> bool:
     """Return whether an edit may have changed the share of a parcel that had already collected its amount."""
     if view.placed.cash_on_delivery >= view.placed.total.amount:
         return False
-    departures = _departures(view)
+    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at and parcel.warehouse()]
     edits = [edit.applied_at for edit in view.order.edits if edit.applied_at]
     return bool(departures and edits) and min(departures) <= max(edits)
-
-
-def _parcels_in_sequence(view: OrderView) -> list[int]:
-    """Return the physical parcels by number, except that those which cannot have collected the fees come last.
-
-    Such a parcel left before a parcel with a lower number was cancelled.
-    """
-    parcels = {number: parcel for number, parcel in view.fulfillments.items() if parcel.warehouse()}
-    cancellations = {number: parcel.cancelled_at for number, parcel in parcels.items() if parcel.cancelled_at}
-
-    def left_before_a_cancellation(number: int) -> bool:
-        left_at = parcels[number].left_at
-        return left_at is not None and any(other < number and at > left_at for other, at in cancellations.items())
-
-    remaining = sorted(number for number, parcel in parcels.items() if not parcel.stood_down)
-    return sorted(remaining, key=left_before_a_cancellation)
-
-
-def _due(view: OrderView, units: Counter[int]) -> int:
-    """Return what the parcels with these units collect together."""
-    if not units:
-        return 0
-    placed = view.placed
-    kept = units_not_cancelled(view)
-    digital = Counter({line.number: kept[line.number] for line in placed.lines if line.digital})
-    paid_in_advance = placed.settled_elsewhere() - placed.cash_on_delivery
-    return min(placed.cash_on_delivery, max(0, gross_value(placed, units + digital) - paid_in_advance))

@@ -41,12 +41,12 @@ def money_owed(view: OrderView) -> list[Item]:
     if outside > 0 and is_left_to_connector(view):
         items.append(_refunding_item(view, outside))
     elif outside > 0:
-        parts = money.elsewhere if outside_account(view).uncollected else view.placed.settled
+        parts = [part for part in money.elsewhere if not part.paid_later]
         names = " / ".join(part.by for part in parts if part.by != "elsewhere")
         ways = [f"by {names}"] if names else []
         if any(part.by == "elsewhere" for part in parts):
             ways.append("elsewhere")
-        means = "" if read else f" (paid {' and '.join(ways)})"
+        means = "" if read or not ways else f" (paid {' and '.join(ways)})"
         cause = f"to the customer{means} after a cancellation or refund"
         items += _debt_item(view, "outside", outside, cause, _outside_advice(view))
     return items
@@ -84,8 +84,12 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
     shop = view.process.shop
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
-    if view.placed.cash_on_delivery and not shop.last_read:
-        return _cash_on_delivery_advice(view)
+    is_cash_open = view.placed.cash_on_delivery and (outside_account(view).awaited or view.returns.replacement_ids())
+    if is_cash_open and not shop.last_read:
+        return (
+            "The order is cash on delivery. If a parcel or its replacement was refused or lost, first update its delivery "
+            "status and resolve it. Repay what is still listed, then record it as settled."
+        )
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
     if shop.unresolved(MISSING):
@@ -139,16 +143,6 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
     if was_imported_unpaid(view):
         advice = Text("If the customer has not paid, record it as settled without a refund. Otherwise: ", advice)
     return Text("First resolve the order's conflict with the shop. ", advice) if open_conflicts(view) else advice
-
-
-def _cash_on_delivery_advice(view: OrderView) -> str:
-    shipped = [parcel for parcel in view.fulfillments.values() if parcel.handed_over and parcel.warehouse()]
-    if not all(parcel.undelivered for parcel in shipped):
-        return (
-            "The order is cash on delivery. If a parcel was refused or lost, first update its delivery status, which "
-            "deducts the cash that it did not collect. Repay what is still listed, then record it as settled."
-        )
-    return "The order is cash on delivery, so repay only what the customer has paid. Then record it as settled."
 
 
 def _goods_advice(view: OrderView) -> str:

@@ -5,7 +5,6 @@ from typing import NamedTuple
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import capture_amounts as values
-from orderwright.domain.process.payments import uncollected_cash
 from orderwright.domain.process.payments.approved_refunds import approved_refunds
 from orderwright.domain.process.payments.balance import (
     automatic_refund,
@@ -34,9 +33,7 @@ class Limit(NamedTuple):
 def order_limit(view: OrderView, *, shipped_only: bool = False) -> Limit:
     """Return the limit of every refund that staff approve. `shipped_only` leaves the money for unshipped goods."""
     account = outside_account(view)
-    outside = (
-        view.placed.settled_elsewhere() - account.debt - account.uncollected - view.process.shop.unexplained_refunds()
-    )
+    outside = account.refundable
     outside += min(0, gateway_account(view).held)  # the gateway has returned more than it received
     if not shipped_only:
         return Limit(refund_limit(view), max(0, outside))
@@ -75,4 +72,6 @@ def refundable_for_shipped(view: OrderView) -> int:
 
 def refundable_outside(view: OrderView) -> int:
     """Return the outside money that has paid for shipped goods and is not yet approved for a refund."""
-    return uncollected_cash.paid_for_shipped(view) - outside_account(view).approved
+    unshipped = values.units_not_cancelled(view) - values.paid_units(view)
+    account = outside_account(view)
+    return account.refundable - (outside_account(view, unshipped).unused - account.unused)

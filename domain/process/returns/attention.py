@@ -10,7 +10,7 @@ from orderwright.domain.event_summary_formatting import format_count, format_uni
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments import uncollected_cash
+from orderwright.domain.process.payments import payer
 from orderwright.domain.process.payments.refund_attention import wait_for_payment
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import (
@@ -31,7 +31,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
     """Yield lost and returned parcels until claims or refunds cover their goods, by line or by amount."""
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, coverage in sorted(refund_coverage.of_undelivered_parcels(view).items()):
-        has_shop_item = view.process.shop.last_read is not None and uncollected_cash.is_unpaid_parcel(view, number)
+        has_shop_item = view.process.shop.last_read is not None and payer.is_unpaid_parcel(view, number)
         if not coverage.uncovered or (has_shop_item and eligibility.claimable_units(view, number)):
             continue
         parcel = view.fulfillments[number]
@@ -41,7 +41,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
             advice, actions = compensation_advice.for_parcel(view, number, coverage)
-        if uncollected_cash.by_parcel(view).get(number) or (view.returns.link and view.placed.cash_on_delivery):
+        if number in payer.unpaid_cash(view):
             advice = Text(advice, " It collected no cash, so a refund returns only what was paid in advance.")
         dismiss = dismiss_action(view, f"parcel-{number}")
         yield Item(

@@ -8,11 +8,13 @@ from itertools import pairwise
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.cash_on_delivery import ORIGINAL_DELIVERED
+from orderwright.domain.process.payments.parcel_cash import withheld
 from orderwright.domain.process.returns import eligibility, refund_coverage
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.returns import ParcelProblem, Resolution, Return
 
-HOLD_NAME = "original-delivered"
+HOLD_NAME = ORIGINAL_DELIVERED
 
 
 def has_original_arrived(view: OrderView) -> bool:
@@ -32,6 +34,10 @@ def owed_for_cancellation(view: OrderView) -> Counter[int]:
 def is_refunded(view: OrderView, parcel: int) -> bool:
     """Return whether the parcel arrived after a refund for its loss."""
     claims = [item for item in view.returns.by_number.values() if item.claim and item.claim.parcel == parcel]
+    # A refund that consisted only of uncollected cash gave nothing back, and the parcel has now collected that cash.
+    own = [credit for credit in view.returns.credits if credit.order_id == view.order_id]
+    only_cash = {credit.number for credit in own if withheld(view, credit) and not credit.amount.amount}
+    claims = [item for item in claims if item.opened.number not in only_cash]
     by_claim = any(_has_refund(item) and _has_arrived(view, item) for item in claims)
     return by_claim or refund_coverage.was_refunded_while_missing(view, parcel)
 

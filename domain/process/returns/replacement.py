@@ -1,8 +1,9 @@
 """Create the free replacement order for an exchange or a reshipment, and hold it if the original payment has a problem.
 
-The replacement has a total of zero and no payment token, so the customer cannot be charged for it. The replacement uses
-the same line numbers as the original order. Other code uses these numbers to look up each item's price and custom text
-(such as an engraving) in the original order. Only the components of a bundle that is sent in exchange get new numbers.
+The replacement has a total of zero and no payment token, so the customer cannot be charged for it. It collects only
+the cash on delivery of a parcel that did not arrive. The replacement uses the same line numbers as the original order.
+Other code uses these numbers to look up each item's price and custom text (such as an engraving) in the original order.
+Only the components of a bundle that is sent in exchange get new numbers.
 
 A replacement is held when the customer disputes the original payment, or when it is refunded outside Orderwright.
 """
@@ -23,6 +24,7 @@ from orderwright.domain.order.prices import kept_units
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.core.context import Changes, Context, after, on_order
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.cash_on_delivery import cash_for_replacement, due_for_replacement
 from orderwright.domain.process.returns.eligibility import origin_warehouse, units_of
 from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
@@ -61,8 +63,6 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
     # If loose components accompany a complete bundle, all become ordinary lines. They must still ship together.
     splits_bundle = any(b.whole_in(quantities) and not _has_only_whole(b, settled.units) for b in original.bundles)
     free = Money(amount=0, currency=original.total.currency)
-    claim = view.returns.by_number[settled.number].claim
-    was_delivered = claim is None or claim.problem == "damaged"
     placed = replace(
         original,
         order_id=order_id,
@@ -81,7 +81,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         tax_in_total=None,
         fees=(),
         settled=(),
-        cash_on_delivery=0 if was_delivered else original.cash_on_delivery,
+        cash_on_delivery=original.cash_on_delivery if cash_for_replacement(view, settled) else 0,
         wait_for_payment=False,
         payment_token="",
         content_hash="0" * 64,  # matches no submission
@@ -96,6 +96,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         order_id=view.order_id,
         number=settled.number,
         paid_order_id=view.paid_order_id(),
+        to_collect=due_for_replacement(view, settled.number, settled),
         parcel_details=shipped_parcel_details(view),
         at=settled.at,
     )

@@ -15,10 +15,10 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import Changes, on_process, on_returns
+from orderwright.domain.process.core.context import Changes, after, on_process, on_returns
 from orderwright.domain.process.core.events import EarlierRefundsDecided
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.payments import earlier_refunds, lost_refunds, refunds, uncollected_cash
+from orderwright.domain.process.payments import cash_on_delivery, earlier_refunds, lost_refunds, refunds
 from orderwright.domain.process.payments.approved_refunds import Deduction
 from orderwright.domain.process.payments.earlier_refunds import Question, refunded_at_provider
 from orderwright.domain.process.returns import order_charges, refund_coverage
@@ -71,8 +71,10 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
         at=terms.at,
     )
     changes = on_returns(view, returns.Settle(settled=settled))  # validates the request; empty if it is a repetition
-    if not changes or terms.resolution is Resolution.NONE:
-        return changes
+    if not changes:
+        return ()
+    if terms.resolution is Resolution.NONE:
+        return changes + cash_on_delivery.report_unpaid_replacement(view, paid, terms.at)
     refunds.require_known_payment(paid)
     question = _question(view, paid, number, terms.earlier_refunds)
     earlier_refunds.ask(paid, question, terms.earlier_refunds)
@@ -92,7 +94,8 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
         amount = paid.money(question.amount)
         decision = EarlierRefundsDecided(answer=terms.earlier_refunds, amount=amount, by=terms.by, note="", at=terms.at)
         compensation += on_process(paid, decision)
-    return on_returns(view, returns.Settle(settled=settled)) + compensation
+    changes = on_returns(view, returns.Settle(settled=settled))
+    return changes + cash_on_delivery.report_unpaid_replacement(after(view, changes), paid, terms.at) + compensation
 
 
 def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bool:
@@ -186,7 +189,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             Text("the payment gateway accepts only multiples of ", paid.money(placed.amount_step)),
             field="fee",
         )
-    due = max(0, value - terms.fee - uncollected_cash.to_withhold(view, paid, settled.number))
+    due = max(0, value - terms.fee - cash_on_delivery.to_withhold(view, paid, settled))
     question = _question(view, paid, settled.number, terms.earlier_refunds)
     deducted = earlier_refunds.ask(paid, question, terms.earlier_refunds, due=due)
     if terms.earlier_refunds is EarlierRefunds.IGNORE:

@@ -35,7 +35,7 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
     """Return the buttons in the order of the actions, with Dismiss last. Actions that one form offers share a button."""
     result: list[Button] = []
     for action in sorted(actions, key=lambda action: action.name is ActionName.DISMISS):
-        route, title, target = _RECORD_PAYMENT if action.when is Condition.PAID_ELSEWHERE else _BUTTONS[action.name]
+        route, title, target = _ANSWERS.get(action.when) or _BUTTONS[action.name]
         button = Button(route, title.format(sku=decode_id(action.sku)), _targets(action)[target])
         is_second_choice = target == "uncompensated" and any(other.route == route for other in result)
         if not (button in result or is_second_choice):
@@ -177,6 +177,10 @@ def _refunds(order: OrderDetail) -> Iterator[Button]:
 _VIEW_ORDER = ("order", "View order", "order")
 _COLLECT = ("collect_form", "Resolve payment", "order")
 _RECORD_PAYMENT = ("record_payment_form", "Record payment", "order")
+_ANSWERS: dict[Condition | None, tuple[str, str, str]] = {
+    Condition.PAID_ELSEWHERE: _RECORD_PAYMENT,
+    Condition.NOT_PAID: ("dismiss_form", "Not paid", "item"),
+}
 _REFUND = ("refund_form", "Refund", "order")
 _RECORD_OUTCOME = ("parcel_form", "Record outcome", "parcel")
 _RESHIP_OR_REFUND = ("resolve_parcel_form", "Reship or refund", "units")

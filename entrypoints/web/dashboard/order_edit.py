@@ -152,7 +152,7 @@ def _explain(command: EditOrder, effect: Effect, *, sends_email: bool) -> Iterat
 def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
     for amount, text in (
         (effect.surcharge, "is charged to the payment token. If that fails, the order stays as it is"),
-        (effect.settled, f"is recorded as paid by {command.paid_by}"),
+        (effect.settled, f"is recorded as paid by {command.paid_by}" if command.paid_by else "is paid with the rest"),
         (effect.released, "of the authorization is released"),
         (effect.refunded, f"is refunded {effect.refund_condition}".strip()),
         (effect.owed, "is owed to the customer, and you must pay it back yourself"),

@@ -136,7 +136,7 @@ def ignore_cancellations(view, edit):
         (edits, "payment_must_wait", lambda _view: False, "early", 84),
         (edits, "_spare_money", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "incurs_fees", lambda _placed, units: any(units.values()), "overcharged", 3),
-        (balance.OutsideAccount, "debt", property(lambda account: account.approved), "owed", 23),
+        (balance, "_outside_share", lambda view: view.placed.settled_elsewhere(), "owed", 23),
         (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit", 1),
         (goods_checks, "_claims", lambda *_: [], "missing", 2014),
         (DismissItem, "decide", lambda *_: (), "advice", 0),

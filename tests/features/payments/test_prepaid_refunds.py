@@ -487,3 +487,13 @@ def test_a_refund_that_resembles_the_automatic_one_waits_and_cannot_be_recorded_
     shop.do(c.WithdrawRefund("o1", number=2))
     shop.do(c.RefundOrder("o1", amount=amount, reason="other"))
     assert sum(refunds(shop)) == 3000 + amount
+
+
+def test_goodwill_that_exceeds_the_gateways_share_after_a_cancellation_is_owed_outside(shop):
+    submit(shop, gift_card=TOTAL - 2490)
+    shop.do(c.RefundOrder("o1", amount=1000, reason="other"))
+    effect = shop.do(CANCEL_POT).effect
+    assert (effect.refunded, effect.owed) == (eur(1490), eur(1510))
+    assert balance(shop.view("o1")).owed_outside == 1510
+    shop.do(c.CancelOrder("o1"))
+    assert (refunds(shop), balance(shop.view("o1")).owed) == ([1000, 1490], TOTAL - 2490)

@@ -6,6 +6,7 @@ from contextlib import closing, suppress
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.orders.flag_shop_change import FlagShopChange
@@ -188,7 +189,7 @@ def test_a_change_in_the_shop_leaves_the_amount_to_a_person(shop):
     assert to_collect(shop) == {1: "check", 2: "check"}
 
 
-@pytest.mark.parametrize(("problem", "expected"), [("damaged", 0), ("lost", "check"), ("returned", "check")])
+@pytest.mark.parametrize(("problem", "expected"), [("damaged", 0), ("lost", TOTAL), ("returned", TOTAL)])
 def test_a_replacement_is_free_only_if_the_first_parcel_was_delivered(shop, problem, expected):
     shop.fill(cup=6, pot=2)
     order(shop)
@@ -279,10 +280,13 @@ def test_a_refund_before_staff_record_the_refusal_ends_up_owing_only_what_was_pa
         order(shop, gift_card=gift_card)
     shop.do(c.ShipParcel("o1", parcel=1))
     EARLY_REFUNDS[refund](shop)
-    [item] = money_owed(shop.view("o1"))
-    assert "first update its delivery status" in item.action
+    if refund not in {"return", "damaged"}:  # these show that the parcel has arrived
+        assert paid_and_owed(shop)[1] <= gift_card
+        assert all("delivery status" in item.action for item in order_items(shop.view("o1")))
 
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    if is_split:
+        shop.do(c.RecordDelivery("o1", parcel=2, outcome="delivered"))
     other_parcel = 3000 if is_split else 0
     due = gift_card + (other_parcel if refund == "everything" else 0)
     paid, owed = paid_and_owed(shop)
@@ -316,6 +320,9 @@ def test_the_refund_of_a_delivered_parcel_stays_owed_when_another_one_is_refused
     shop.do(c.ShipParcel("o1", parcel=2))
     shop.do(c.RefundOrder("o1", lines={2: 1}))
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    assert paid_and_owed(shop) == (3000, 0)
+    assert "cash-2" in [item.key for item in order_items(shop.view("o1"))]
+    shop.do(c.RecordDelivery("o1", parcel=2, outcome="delivered"))
     assert paid_and_owed(shop) == (3000, 3000)
 
 
@@ -392,6 +399,90 @@ def test_an_undelivered_parcel_is_refunded_if_the_customer_may_have_paid_in_the_
     shop.do(FlagShopChange("o1", change="edited"))
     shop.do(c.ResolveParcel("o1", resolution="refund", shipping=True))
     assert paid_and_owed(shop) == (TOTAL, TOTAL)
+
+
+def awaited(shop, order_id="o1"):
+    return balance(shop.view(order_id)).awaited
+
+
+def test_cash_is_awaited_until_its_parcel_arrives(shop):
+    split_order(shop, gift_card=700)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert awaited(shop) == TOTAL - 700
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert (awaited(shop), paid_and_owed(shop)) == (3000, (TOTAL, 0))
+
+
+def test_a_recorded_payment_lowers_only_the_parcels_that_have_not_arrived(shop):
+    split_order(shop)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=2000))
+    assert (to_collect(shop), awaited(shop), paid_and_owed(shop)) == ({2: 1000}, 1000, (TOTAL, 0))
+
+
+@pytest.mark.parametrize("paid_by", [None, "Cash on delivery"])
+def test_added_goods_are_collected_with_the_rest(shop, paid_by):
+    shop.fill(cup=9, pot=1)
+    order(shop)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)], paid_by=paid_by))
+    assert sum(to_collect(shop).values()) == awaited(shop) == TOTAL + 400
+    shop.do(c.CancelOrder("o1"))
+    assert (balance(shop.view("o1")).paid, money_owed(shop.view("o1"))) == (0, [])
+
+
+def test_an_item_that_a_delivered_parcel_lacked_is_reshipped_for_free(shop):
+    shop.fill(cup=6, pot=2)
+    order(shop)
+    shop.ship(outcome="delivered")
+    shop.do(c.ResolveParcel("o1", problem="lost", lines={2: 1}, resolution="replace", replacement_id="again"))
+    assert to_collect(shop, "again") == {1: 0}
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_a_partial_reshipment_collects_only_its_own_goods_and_the_shipping(shop, step):
+    shop.fill(cup=6, pot=2)
+    order(shop, gift_card=700)
+    shop.ship(outcome="returned")
+    reship = c.ResolveParcel("o1", lines={1: 3}, resolution="replace", replacement_id="again")
+    for command in [reship, c.ResolveParcel("o1", lines={2: 1}, resolution="refund")][::step]:
+        shop.do(command)
+    assert to_collect(shop, "again") == {1: awaited(shop, "again")} == {1: 300 + SHIPPING}
+    assert (sales(shop)[0], money_owed(shop.view("o1"))) == (1000 + SHIPPING, [])
+
+
+def test_a_refunded_parcel_that_arrives_and_collects_its_cash_is_an_ordinary_sale(shop):
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    shop.ship(outcome="lost")
+    shop.do(c.ResolveParcel("o1", resolution="refund", shipping=True))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True))
+    assert (order_items(shop.view("o1")), awaited(shop), sales(shop)) == ([], 0, [TOTAL, 4000, SHIPPING, TOTAL])
+
+
+@pytest.mark.parametrize("resolution", ["none", "refund"])
+def test_a_refused_replacement_leaves_no_sale(shop, resolution):
+    shop.fill(cup=9, pot=3)
+    order(shop)
+    shop.ship(outcome="returned")
+    for refused, new in (("o1", "second"), ("second", "third")):
+        shop.do(c.ResolveParcel(refused, problem="returned", resolution="replace", replacement_id=new))
+        assert to_collect(shop, new) == {1: TOTAL}
+        shop.do(c.ShipParcel(new))
+    shop.do(c.ResolveParcel("third", problem="returned", resolution=resolution, restock=True))
+    assert (sales(shop), balance(shop.view("o1")).paid, awaited(shop, "third")) == ([0, 0, 0, 0], 0, 0)
+
+
+def test_the_refund_of_a_replacement_from_an_earlier_release_has_the_same_balance(shop):
+    shop.fill(cup=6, pot=2)
+    order(shop, gift_card=700)
+    shop.ship(outcome="returned")
+    shop.do(c.ResolveParcel("o1", resolution="replace", replacement_id="again"))
+    shop.do(c.ShipParcel("again"))
+    shop.do(c.ResolveParcel("again", problem="returned", resolution="refund", shipping=True))
+    view = shop.view("o1")
+    money = balance(replace(view, process=replace(view.process, unpaid_replacements={})))
+    assert (money.paid, money.owed, money.awaited) == (700, 700, 0)
 
 
 @given(gift_card=st.integers(0, TOTAL - 1), deliveries=st.permutations(["cup", "cup", "cup", "pot"]), data=st.data())

@@ -6,7 +6,9 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process import MoneyOwedSettled, OutsideRefundApproved, extend, process_stream
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.balance import balance
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
@@ -534,3 +536,19 @@ def test_the_payment_for_a_late_addition_that_staff_remove_again_is_listed(conne
     shop.fake.set_quantity(order, "TEA", 0)
     shop.settle()
     assert shop.problems() == ["The customer has paid the shop more than the order costs; refund the rest there"]
+
+
+@pytest.mark.parametrize("has_dropped_excess", [False, True])
+def test_a_stored_full_refund_owes_only_what_the_shop_has_not_refunded(connect_in_memory, has_dropped_excess):
+    shop = connect_in_memory(settings=STAFF)
+    order = delivered(shop, {"CUP": 2, "TEA": 1})
+    shop.fake.refund(order, amount=499)
+    shop.settle()
+    view = shop.view(order)
+    stored = {"note": "", "at": shop.start}
+    total = view.placed.total
+    events = [OutsideRefundApproved(amount=total, refund=0, units=(), shipping=0, reason="other", by="staff", **stored)]
+    if has_dropped_excess:
+        events.append(MoneyOwedSettled(debt="outside", amount=view.money(499), by="shop:main", **stored))
+    money = balance(extend(view, process_stream(view.order_id), events))
+    assert (money.paid, money.returned, money.owed) == (2979, 499, 2480)

@@ -21,6 +21,7 @@ ALLOWED_AFTER_CLOSE = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected", "ShopConflictResolved"),
     "ShopRefundRequested",
+    *("AwaitedPaymentReceived", "ReplacementUnpaid"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     *("ContactChanged", "EmailResendRequested"),

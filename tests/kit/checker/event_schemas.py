@@ -333,6 +333,8 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "CommentAdded": _DECIDED_2,
+    "AwaitedPaymentReceived": {"amount": MONEY, "instead_of_cash?": "count", "ended_parcels?": ["count"], **_DECIDED_2},
+    "ReplacementUnpaid": {"order_id": "key", "amount": MONEY, "at": "timestamp"},
     "ContactChanged": {"person": ENCRYPTED, "changed": ["nonblank"], **_DECIDED_2},
     "EmailResendRequested": {"part": RUN["part"], "ordinal": RUN["ordinal"], "by": "nonblank", "at": "timestamp"},
     "ServiceMessageReceived": {**RUN, "note": "text or encrypted", "at": "timestamp"},
@@ -637,6 +639,9 @@ _SETTLED_PART = {"by": "nonblank", "amount": "count", "paid_later?": "flag"}
 SHAPES_9: dict[str, dict[str, Any]] = {
     "OrderPlaced": {**SHAPES_8["OrderPlaced"], "settled?": [_SETTLED_PART], "wait_for_payment?": "flag"}
 }
+SHAPES_3["EditRequested"] = {**SHAPES_2["EditRequested"], "paid_later?": "flag"}
+SHAPES_2["OrderEdited"] = {**SHAPES["OrderEdited"], "settled?": _SETTLED_PART}
+SHAPES_2["ReplacementLinked"] = {**SHAPES["ReplacementLinked"], "to_collect?": "count"}
 SHAPES_2["ShopRefundRecorded"] = {**SHAPES["ShopRefundRecorded"], "total_tax?": "amount"}
 SHAPES_2["StockBackordered"] = {
     **SHAPES["StockBackordered"],

@@ -564,6 +564,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "OutsideRefundWithdrawn",
             "EarlierRefundsDecided",
             "CommentAdded",
+            "AwaitedPaymentReceived",
+            "ReplacementUnpaid",
             "EmailResendRequested",
             "ServiceMessageReceived",
         }:

@@ -1,0 +1,99 @@
+"""Record promised money when it arrives, and ask staff about it if a debt to the customer depends on the answer."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind
+from orderwright.domain.process.core.context import Changes
+from orderwright.domain.process.core.events import AwaitedPaymentReceived
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import parcel_cash, payer
+from orderwright.domain.process.payments.balance import outside_account
+from orderwright.domain.streams import process_stream
+from orderwright.domain.text import Text
+
+_INVOICE_KEY = "invoice-"  # followed by the amount by which the invoice has fallen
+
+
+def most_receivable(view: OrderView) -> int:
+    """Return the most that staff can record. The customer may pay the original invoice although the price has fallen."""
+    payments = payer.outside_payments(view)
+    return 0 if payments.is_reported else payments.invoiced + payments.on_delivery
+
+
+def receive(view: OrderView, amount: int, *, by: str, note: Note, now: datetime) -> Changes:
+    """Record a payment, which counts toward an invoice before cash on delivery. Raises `CommandRefused`."""
+    limit = most_receivable(view)
+    if amount > limit:
+        raise CommandRefused(
+            Text("at most ", view.money(limit), " is still to pay; pay back the difference, then record that amount"),
+            field="amount",
+        )
+    cash = payer.outside_payments(view).on_delivery
+    open_invoice = outside_account(view).awaited - cash
+    instead_of_cash = min(cash, max(0, amount - open_invoice))
+    ended = [number for number in view.fulfillments if not payer.is_awaited_parcel(view, number)]
+    event = AwaitedPaymentReceived(
+        amount=view.money(amount),
+        instead_of_cash=instead_of_cash,
+        ended_parcels=tuple(ended) if instead_of_cash else (),
+        by=by,
+        note=note,
+        at=now,
+    )
+    return ((process_stream(view.order_id), (event,)),)
+
+
+def invoice_in_question(view: OrderView) -> int:
+    """Return the invoice that the customer may have paid before its price fell, or 0 if staff have answered that."""
+    payments = payer.outside_payments(view)
+    is_known_unpaid = view.placed.wait_for_payment and not view.handed_over()
+    if not payments.invoiced or payments.is_reported or view.process.receipts or is_known_unpaid:
+        return 0
+    keys = [key.removeprefix(_INVOICE_KEY) for key in view.process.dismissed if key.startswith(_INVOICE_KEY)]
+    answered = max(map(int, keys), default=0)
+    return payments.invoiced - answered if outside_account(view).unconfirmed > answered else 0
+
+
+def question_items(view: OrderView) -> Iterator[Item]:
+    """Ask whether promised money has arrived, if the shop would then owe some of it."""
+    if not (view.placed.settled and most_receivable(view)):
+        return
+    unconfirmed = outside_account(view).unconfirmed
+    if invoice := invoice_in_question(view):
+        yield _invoice_item(view, f"{_INVOICE_KEY}{unconfirmed}", invoice)
+    elif unconfirmed and view.placed.cash_on_delivery:
+        for number, amount in parcel_cash.shares(view).items():
+            if amount and number and view.fulfillments[number].handed_over and payer.is_awaited_parcel(view, number):
+                yield _cash_item(view, number, unconfirmed)
+
+
+def _invoice_item(view: OrderView, key: str, invoice: int) -> Item:
+    amount = view.money(invoice)
+    return Item(
+        kind=Kind.PAYMENT_CHECK,
+        key=key,
+        tag="paid or not?",
+        problem=Text("The price has fallen, and it is unknown whether the customer has paid ", amount),
+        action="If so, record the payment, which lists what you owe. If not, dismiss this item and repay nothing.",
+        actions=(
+            Action(ActionName.RECORD_PAID_ELSEWHERE, view.order_id, amount=amount, when=Condition.PAID_ELSEWHERE),
+            Action(ActionName.DISMISS, view.order_id, item=key, when=Condition.NOT_PAID),
+        ),
+        amount=amount,
+    )
+
+
+def _cash_item(view: OrderView, number: int, refund: int) -> Item:
+    outcomes = (ActionName.RECORD_DELIVERED, ActionName.RECORD_RETURNED, ActionName.RECORD_LOST)
+    return Item(
+        kind=Kind.PAYMENT_CHECK,
+        key=f"cash-{number}",
+        tag="refund awaits cash",
+        problem=Text("A refund of ", view.money(refund), f" is owed only if parcel {number} collects its cash"),
+        action="Do not repay it yet. Update the parcel's delivery status when you know it.",
+        actions=tuple(Action(name, view.order_id, parcel=number) for name in outcomes),
+        amount=view.money(refund),
+    )

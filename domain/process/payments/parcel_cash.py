@@ -1,0 +1,126 @@
+"""Divide an order's cash on delivery among its parcels and their replacements. Amounts are in minor units.
+
+Each parcel collects the price of its own goods, so the amounts do not depend on which parcel leaves first. The first
+parcel also collects shipping, fees and digital goods, less what the customer pays in another way.
+"""
+
+from collections import Counter
+from collections.abc import Mapping
+
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
+from orderwright.domain.returns import ParcelProblem, Return, ReturnCredited
+from orderwright.domain.values import by_line
+
+NO_PARCEL = 0
+"""The number for units that are in no parcel."""
+
+
+def shares(view: OrderView, contents: Mapping[int, Counter[int]] | None = None) -> dict[int, int]:
+    """Return each parcel's amount by number, whatever became of it. `contents` replaces the units of some parcels."""
+    amounts: dict[int, int] = {}
+    kept = +units_not_cancelled(view)  # in a preview, the parcels still contain the cancelled units
+    units = Counter[int]()
+    for number in _parcels_in_sequence(view):
+        units += (contents or {}).get(number) or by_line(view.fulfillments[number].units)
+        amounts[number] = max(0, _total(view, units & kept, _paid_after(view, number)) - sum(amounts.values()))
+    amounts[NO_PARCEL] = max(0, _total(view, kept, 0) - sum(amounts.values()))
+
+    for receipt in view.process.receipts:
+        rest = receipt.instead_of_cash
+        for number, amount in amounts.items():
+            if number not in receipt.ended_parcels:
+                covered = min(rest, amount)
+                amounts[number] -= covered
+                rest -= covered
+    return amounts
+
+
+def passed_on(view: OrderView, number: int, reshipped: Counter[int]) -> int:
+    """Return the part of an undelivered parcel's amount that the replacements for the `reshipped` units collect."""
+    if not reshipped:
+        return 0
+    other_goods = price(view, by_line(view.fulfillments[number].units) - reshipped)
+    own_claims = {(view.order_id, item.opened.number) for item in claims(view, number)}
+    refunds = [credit for credit in view.returns.credits if (credit.order_id, credit.number) in own_claims]
+    return max(0, shares(view)[number] - max(other_goods, sum(withheld(view, credit) for credit in refunds)))
+
+
+def reshipped_units(view: OrderView, number: int, *, before: int | None = None) -> Counter[int]:
+    """Return the units that staff sent again after the parcel was undelivered, up to the claim number `before`."""
+    since = view.fulfillments[number].undelivered_at if number else None
+    units = Counter[int]()
+    for item in claims(view, number):
+        if item.opened.number == before:
+            break
+        if item.settlement and item.settlement.replacement_id and (since is None or item.settlement.at >= since):
+            units += by_line(item.settlement.units)
+    return units
+
+
+def withheld(view: OrderView, credit: ReturnCredited) -> int:
+    """Return the cash that a claim's refund omits. `ReturnCredited` stores only the rest of the price."""
+    if not view.placed.cash_on_delivery:
+        return 0
+    accounted = credit.amount.amount + credit.fee + credit.deducted + credit.deducted_external
+    return max(0, price(view, by_line(credit.units)) + credit.shipping + credit.order_fees - accounted)
+
+
+def has_arrived(view: OrderView, number: int) -> bool:
+    """Return whether the parcel was delivered, or the customer has returned its goods or reported them as damaged."""
+    parcel = view.fulfillments.get(number)
+    if parcel is None or not parcel.handed_over or parcel.undelivered:
+        return False
+    if parcel.delivered or any(item.reason == ParcelProblem.DAMAGED for item in claims(view, number)):
+        return True
+    returned = sum((item.received() for item in view.returns.by_number.values() if not item.claim), Counter[int]())
+    others = [other for n, other in view.fulfillments.items() if n != number and other.handed_over]
+    return bool((returned - by_line(units for other in others for units in other.units)) & by_line(parcel.units))
+
+
+def claims(view: OrderView, number: int) -> list[Return]:
+    items = view.returns.by_number.values()
+    return [item for item in items if item.claim and (item.claim.parcel or NO_PARCEL) == number]
+
+
+def price(view: OrderView, units: Counter[int]) -> int:
+    """Return the price of the units. The lines of a replacement are free, so they divide its cash by their value."""
+    placed = view.placed
+    if not view.returns.link:
+        return sum(line.amount * units[line.number] // line.quantity for line in placed.lines)
+    cash = view.returns.link.to_collect or placed.cash_on_delivery
+    value = sum((line.discount or 1) * units[line.number] // line.quantity for line in placed.lines)
+    return cash * value // sum(line.discount or 1 for line in placed.lines)
+
+
+def _total(view: OrderView, units: Counter[int], paid_afterward: int) -> int:
+    """Return what the parcels with these units collect together."""
+    placed = view.placed
+    if view.returns.link or not units:
+        return price(view, units)
+    kept = units_not_cancelled(view)
+    digital = Counter({line.number: kept[line.number] for line in placed.lines if line.digital})
+    paid_otherwise = placed.settled_elsewhere() - placed.cash_on_delivery - paid_afterward
+    return min(placed.cash_on_delivery, max(0, gross_value(placed, units | digital) - paid_otherwise))
+
+
+def _paid_after(view: OrderView, number: int) -> int:
+    """Return the outside payments that came too late to lower the parcel's amount."""
+    left_at = view.fulfillments[number].left_at
+    return sum(amount for at, amount in view.order.late_payments if left_at and left_at <= at)
+
+
+def _parcels_in_sequence(view: OrderView) -> list[int]:
+    """Return the physical parcels by number, except that those which cannot have collected the fees come last.
+
+    Such a parcel left before a parcel with a lower number was cancelled.
+    """
+    parcels = {number: parcel for number, parcel in view.fulfillments.items() if parcel.warehouse()}
+    cancellations = {number: parcel.cancelled_at for number, parcel in parcels.items() if parcel.cancelled_at}
+
+    def left_before_a_cancellation(number: int) -> bool:
+        left_at = parcels[number].left_at
+        return left_at is not None and any(other < number and at > left_at for other, at in cancellations.items())
+
+    remaining = sorted(number for number, parcel in parcels.items() if not parcel.stood_down)
+    return sorted(remaining, key=left_before_a_cancellation)

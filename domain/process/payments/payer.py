@@ -1,0 +1,227 @@
+"""Find out how much of the money outside the gateway has arrived. Only this money rule knows who pays it.
+
+| Payer | Its money is received |
+|---|---|
+| A gift card, a marketplace, or any other plain part of `settled` | At once |
+| An invoice or a transfer: a part that is `paid_later`, or was imported unpaid | When staff record it |
+| A carrier, for `cash_on_delivery` | When the parcel arrives, or staff record it |
+| A connected shop | When the shop says so |
+
+The cash of a reshipped parcel is awaited on the replacement order. The original order counts it as received, until
+`ReplacementUnpaid` says otherwise. Amounts are in minor units.
+"""
+
+from collections import Counter
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from orderwright.domain.order import OrderPlaced, SettledElsewhere
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
+from orderwright.domain.process.payments import parcel_cash
+from orderwright.domain.process.payments.approved_refunds import approved_refunds
+from orderwright.domain.process.payments.capture_amounts import paid_units
+from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
+from orderwright.domain.values import by_line
+
+MAY_SHOW_PAYMENT = frozenset({ShopChange.EDITED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED})
+"""The changes after which the customer may have paid in the shop. An import reports a payment as an edit."""
+
+
+class OutsidePayments(Struct, frozen=True, kw_only=True):
+    """What has happened to the parts of `settled`, in the same terms for every payer."""
+
+    received: int = 0
+    returned: int = 0
+    unexplained: int = 0  # the part of `returned` that repaid no known debt
+    invoiced: int = 0  # promised and not received; the customer pays less if the price falls
+    on_delivery: int = 0  # what the parcels that have not arrived yet will collect
+    uncollectible: int = 0  # what lost and refused parcels were to collect, unless an approved refund includes it
+    is_reported: bool = False  # the payer reports its payments, so staff record none
+    is_due: bool = False  # the payer reports that it has yet to collect anything
+    dropped: int = 0  # the debts that a connector settled without a refund; they are not in `received`
+
+    def at_price(self, price: int) -> "OutsidePayments":
+        """Count a dropped debt as received and repaid if earlier refunds, which exceed the price, had paid it."""
+        repaid = max(0, min(self.dropped, self.unexplained - price))
+        return replace(self, received=self.received + repaid, unexplained=self.unexplained - repaid)
+
+
+def outside_payments(view: OrderView) -> OutsidePayments:
+    placed = view.placed
+    if read := view.process.shop.last_read:
+        return _reported_by_shop(view, read)
+    collected, on_delivery = _cash(view)
+    if view.returns.link:
+        return OutsidePayments(on_delivery=on_delivery if view.returns.link.to_collect else 0)
+
+    receipts = view.process.receipts
+    recorded = sum(receipt.amount.amount for receipt in receipts)
+    for_invoice = recorded - sum(receipt.instead_of_cash for receipt in receipts)
+    invoice = 0 if _was_treated_as_paid(view) else promised(placed) - placed.cash_on_delivery
+    in_advance = placed.settled_elsewhere() - placed.cash_on_delivery - invoice
+    return OutsidePayments(
+        received=in_advance + recorded + collected,
+        returned=view.process.settled.get("outside", 0),
+        invoiced=invoice - for_invoice,
+        on_delivery=on_delivery,
+        uncollectible=sum(unpaid_cash(view).values()) - _cash_in_refunds(view),
+    )
+
+
+def promised(placed: OrderPlaced) -> int:
+    """Return the part of `settled` that was only promised, whether or not it has arrived since."""
+    if placed.cash_on_delivery:  # an import marks the whole total as unpaid, even if only a part of it is cash
+        return max(placed.cash_on_delivery, sum(part.amount for part in placed.settled if part.paid_later))
+    return sum(part.amount for part in placed.settled if _is_promised(part))
+
+
+def promised_first(placed: OrderPlaced) -> list[SettledElsewhere]:
+    """Sort the parts of `settled`. Unless it is marked, cash on delivery is the last part with the closest amount."""
+    cash = placed.cash_on_delivery - sum(part.amount for part in placed.settled if part.paid_later)
+    if cash <= 0:
+        return sorted(placed.settled, key=lambda part: not _is_promised(part))
+    last_first = reversed(placed.settled)
+    return sorted(last_first, key=lambda part: (not _is_promised(part), abs(part.amount - cash)))
+
+
+def joins_promise(view: OrderView, paid_by: str | None) -> bool:
+    """Return whether the customer pays for added goods with the rest, if an edit names this means of payment or none."""
+    placed = view.placed
+    if placed.settled_elsewhere() < placed.total.amount:  # the gateway pays for the last goods
+        return False
+    if read := view.process.shop.last_read:
+        return read.is_unpaid and bool(placed.cash_on_delivery) and paid_by == placed.shop
+    if placed.cash_on_delivery:
+        return paid_by is None or paid_by.casefold() in {"cash on delivery", promised_first(placed)[0].by.casefold()}
+    names = {part.by.casefold() for part in placed.settled if part.paid_later}
+    return bool(names) and (paid_by is None or paid_by.casefold() in names)
+
+
+def _was_treated_as_paid(view: OrderView) -> bool:
+    """Return whether staff repaid an unpaid import without recording its payment, as releases up to 0.5.0 let them."""
+    if view.process.receipts or any(part.paid_later for part in view.placed.settled):
+        return False
+    return view.process.settled.get("outside", 0) > view.placed.settled_elsewhere() - promised(view.placed)
+
+
+def _is_promised(part: SettledElsewhere) -> bool:
+    return part.paid_later or part.by.endswith(UNPAID_SUFFIX)
+
+
+# --- a connected shop ---
+
+
+def _reported_by_shop(view: OrderView, read: ShopOrderRead) -> OutsidePayments:
+    if read.is_unpaid:
+        invoiced = 0 if read.status in ENDED else promised(view.placed) - view.placed.cash_on_delivery
+        cash = 0 if read.status in ENDED else _cash(view)[1]
+        return OutsidePayments(invoiced=invoiced, on_delivery=cash, is_reported=True, is_due=True)
+    settled = view.process.settled.get("outside", 0)
+    # What the connector settled without a refund was never paid. A refund that staff also recorded counts once.
+    never_paid = max(0, view.process.settled_by_connector - read.explained)
+    repaid = settled - never_paid
+    returned = max(repaid, read.explained) + view.process.shop.unexplained_refunds()
+    return OutsidePayments(
+        received=view.placed.settled_elsewhere() - never_paid,
+        returned=returned,
+        unexplained=returned - repaid,
+        dropped=never_paid,
+        is_reported=True,
+    )
+
+
+# --- a carrier ---
+
+
+def is_unpaid_parcel(view: OrderView, number: int) -> bool:
+    """Return whether the parcel has shipped, and the customer will never pay for it."""
+    parcel = view.fulfillments.get(number)
+    if parcel is None or not parcel.handed_over:
+        return False
+    read = view.process.shop.last_read
+    if read is None:
+        return bool(view.placed.cash_on_delivery and parcel.undelivered) and not may_have_paid_in_shop(view)
+    if not view.placed.total.amount:
+        return False
+    if read.is_unpaid and (read.status == "cancelled" or parcel.undelivered == "returned"):
+        return True
+    shipped = [each for each in view.fulfillments.values() if each.handed_over and each.warehouse()]
+    return read.is_paid_on_delivery and all(each.undelivered for each in shipped)
+
+
+def may_have_paid_in_shop(view: OrderView) -> bool:
+    """Return whether a later export of an imported order suggests a payment."""
+    return any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
+
+
+def unpaid_cash(view: OrderView) -> dict[int, int]:
+    """Return, by parcel number, the cash that neither the parcel nor its replacements collect."""
+    if not view.placed.cash_on_delivery:
+        return {}
+    unpaid = {}
+    by_replacements = _unpaid_by_replacements(view)
+    for number, amount in parcel_cash.shares(view).items():
+        if is_unpaid_parcel(view, number):
+            passed_on = parcel_cash.passed_on(view, number, parcel_cash.reshipped_units(view, number))
+            failed_again = min(passed_on, by_replacements)
+            by_replacements -= failed_again
+            unpaid[number] = amount - passed_on + failed_again
+    return {number: amount for number, amount in unpaid.items() if amount}
+
+
+def cash_to_withhold(view: OrderView) -> int:
+    """Return the unpaid cash that no refund has accounted for yet."""
+    in_refunds = 0 if view.process.shop.last_read else _cash_in_refunds(view)
+    return _not_withheld(view) - in_refunds
+
+
+def is_awaited_parcel(view: OrderView, number: int) -> bool:
+    """Return whether the parcel has yet to collect its cash."""
+    return not (parcel_cash.has_arrived(view, number) or is_unpaid_parcel(view, number))
+
+
+def _cash(view: OrderView) -> tuple[int, int]:
+    """Return the cash that is collected, and the cash that will be."""
+    if not view.placed.cash_on_delivery:
+        return 0, 0
+    promise = view.placed.cash_on_delivery - sum(receipt.instead_of_cash for receipt in view.process.receipts)
+    if may_have_paid_in_shop(view):  # the advice for any debt tells staff to check the shop
+        return promise, 0
+    shares = parcel_cash.shares(view)
+    awaited = sum(amount for number, amount in shares.items() if is_awaited_parcel(view, number))
+    has_shipped_cancelled_goods = any(parcel.sent_report for parcel in view.fulfillments.values())
+    charged = promise if has_shipped_cancelled_goods else sum(shares.values())
+    return charged - awaited - sum(unpaid_cash(view).values()), awaited
+
+
+def _unpaid_by_replacements(view: OrderView) -> int:
+    """Claims up to release 0.5.0 stored no `ReplacementUnpaid`, so convert the cash that their refunds withheld."""
+    converted = Counter[str]()
+    for credit in view.returns.credits:
+        if credit.order_id != view.order_id:
+            converted[credit.order_id] += parcel_cash.withheld(view, credit)
+    return sum({**converted, **view.process.unpaid_replacements}.values())
+
+
+def _not_withheld(view: OrderView) -> int:
+    withheld = sum(parcel_cash.withheld(view, credit) for credit in view.returns.credits)
+    return max(0, sum(unpaid_cash(view).values()) - withheld)
+
+
+def _cash_in_refunds(view: OrderView) -> int:
+    """Return the unpaid cash for goods that staff refunded before they knew, so that the price falls only once."""
+    unpaid = unpaid_cash(view)
+    if not unpaid:
+        return 0
+    refunds = [refund for refund in approved_refunds(view) if refund.outside]
+    refunds = [refund for refund in refunds if not (refund.credit and parcel_cash.withheld(view, refund.credit))]
+    in_other_parcels = paid_units(view)
+    for number in unpaid:
+        in_other_parcels -= by_line(view.fulfillments[number].units) - parcel_cash.reshipped_units(view, number)
+    price = parcel_cash.price(view, by_line(units for refund in refunds for units in refund.units) - in_other_parcels)
+    if next(iter(parcel_cash.shares(view))) in unpaid:  # the first parcel collects the shipping and fees
+        price += sum(refund.shipping + (refund.credit.order_fees if refund.credit else 0) for refund in refunds)
+    return min(price, sum(refund.outside for refund in refunds), _not_withheld(view))

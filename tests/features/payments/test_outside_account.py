@@ -1,0 +1,114 @@
+"""Test invoices, and the refunds that move between the gateway account and the outside account."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.reports.sales import sales_rows
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.balance import balance
+from tests.kit.reports import ALL_DAYS
+from tests.kit.shop.bundles import SHIPPING
+from tests.kit.shop.shop import Shop
+
+LINES = ({"sku": "cup", "quantity": 1, "amount": 1000}, {"sku": "pot", "quantity": 1, "amount": 3000})
+TOTAL = 4000 + SHIPPING
+
+
+@pytest.fixture
+def shop():
+    with closing(Shop()) as shop:
+        shop.fill(cup=5, pot=1)
+        yield shop
+
+
+def invoice(shop, **part):
+    shop.order(*LINES, payment=None, settled=[{"by": "Invoice", "amount": TOTAL, **(part or {"paid_later": True})}])
+
+
+def awaited_and_owed(shop):
+    money = balance(shop.view("o1"))
+    return money.awaited, money.owed
+
+
+def pay(shop, amount=None):
+    return shop.do(c.CollectPayment("o1", how="elsewhere", amount=amount))
+
+
+def answer(shop, *, has_paid):
+    [item] = [item for item in order_items(shop.view("o1")) if item.kind == "payment_check"]
+    if has_paid:
+        pay(shop, item.actions[0].amount.amount)
+    else:
+        shop.do(c.DismissItem("o1", item=item.actions[1].item, note="not on the bank statement"))
+
+
+def take_back(shop, lines):
+    shop.do(c.CreateReturn("o1", lines=lines))
+    return shop.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund"))
+
+
+@pytest.mark.parametrize("part", [{}, {"by": "Shop (unpaid at import)"}])
+@pytest.mark.parametrize("has_paid", [False, True])
+def test_a_cancelled_invoice_is_owed_only_if_staff_say_that_it_was_paid(shop, part, has_paid):
+    invoice(shop, **part)
+    assert awaited_and_owed(shop) == (TOTAL, 0)
+    assert shop.do(c.CancelOrder("o1")).effect.owed is None
+    assert awaited_and_owed(shop) == (0, 0)
+    answer(shop, has_paid=has_paid)
+    assert awaited_and_owed(shop) == (0, TOTAL if has_paid else 0)
+    assert [item.kind for item in order_items(shop.view("o1"))] == (["money_owed"] if has_paid else [])
+
+
+def test_an_unmarked_invoice_counts_as_received(shop):
+    invoice(shop, by="Invoice")
+    shop.do(c.CancelOrder("o1"))
+    assert awaited_and_owed(shop) == (0, TOTAL)
+
+
+@pytest.mark.parametrize("has_paid", [False, True])
+def test_a_return_lowers_the_sales_whether_it_is_repaid_or_lowers_the_invoice(shop, has_paid):
+    invoice(shop)
+    shop.ship(outcome="delivered")
+    assert take_back(shop, {2: 1}).effect.owed is None
+    answer(shop, has_paid=has_paid)
+    assert awaited_and_owed(shop) == ((0, 3000) if has_paid else (TOTAL - 3000, 0))
+    if has_paid:
+        shop.do(c.SettleMoneyOwed("o1", item="outside-3000", note="transfer"))
+    else:
+        pay(shop)
+    rows = list(sales_rows(shop.store, ALL_DAYS))
+    sums = [sum(getattr(row, name) for row in rows) * 100 for name in ("total", "goods", "repaid")]
+    assert sums == [TOTAL - 3000, 1000, 3000 if has_paid else 0]
+    assert (awaited_and_owed(shop), order_items(shop.view("o1"))) == ((0, 0), [])
+
+
+def test_a_later_refund_asks_about_the_lowered_invoice(shop):
+    invoice(shop)
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    answer(shop, has_paid=False)
+    shop.ship(outcome="delivered")
+    take_back(shop, {2: 1})
+    answer(shop, has_paid=True)
+    assert awaited_and_owed(shop) == (0, 3000)
+
+
+def test_an_invoice_can_be_paid_in_parts_but_not_twice(shop):
+    invoice(shop)
+    pay(shop, 1000)
+    with pytest.raises(CommandRefused, match="at most"):
+        pay(shop, TOTAL)
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    assert [pay(shop, SHIPPING).status for _ in range(2)] == ["applied", "no_change"]
+    assert awaited_and_owed(shop) == (0, 0)
+
+
+def test_added_goods_join_only_an_open_invoice(shop):
+    invoice(shop)
+    edit = c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)])
+    shop.do(edit)
+    assert pay(shop).effect.settled.amount == TOTAL + 400
+    with pytest.raises(CommandRefused, match="more than the customer has approved"):
+        shop.do(edit)
