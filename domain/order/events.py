@@ -122,7 +122,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     submitted shipping fee, so it is no part of `tax`. `tax_in_total` is all tax of the order, if the shop stated it.
 
     `cash_on_delivery` is the part of `settled` that the customer pays on receiving the goods. In a free replacement, it
-    is copied from the original order if the replaced parcel was not delivered, and so may not have been paid for.
+    is copied from the original order if the replaced parcel was not delivered, and `ReplacementLinked` has the amount.
     With `wait_for_payment`, the order ships only after staff have recorded the parts that are `paid_later`.
 
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled

@@ -49,7 +49,8 @@ def receive(view: OrderView, amount: int, *, by: str, note: Note, now: datetime)
 def invoice_in_question(view: OrderView) -> int:
     """Return the invoice that the customer may have paid before its price fell, or 0 if staff have answered that."""
     payments = payer.outside_payments(view)
-    is_known_unpaid = view.placed.wait_for_payment and not view.handed_over()
+    # Staff must record the payment that an order waits for, but a database restore can lose that record.
+    is_known_unpaid = view.placed.wait_for_payment and not (view.handed_over() or view.process.recovery.checks)
     if not payments.invoiced or payments.is_reported or view.process.receipts or is_known_unpaid:
         return 0
     keys = [key.removeprefix(_INVOICE_KEY) for key in view.process.dismissed if key.startswith(_INVOICE_KEY)]

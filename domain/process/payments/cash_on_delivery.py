@@ -16,7 +16,6 @@ from orderwright.domain.process.core.events import ReplacementUnpaid
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import parcel_cash, payer
 from orderwright.domain.process.payments.balance import outside_account
-from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
 from orderwright.domain.process.shops.changes import was_imported_unpaid
 from orderwright.domain.returns import ReturnSettled
 from orderwright.domain.streams import process_stream
@@ -54,7 +53,7 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
     if not (placed.cash_on_delivery or was_imported_unpaid(view)):
         return None
     parcel = view.fulfillments[number]
-    if parcel.has_left() or parcel.stood_down or _is_paid_in_shop(view):
+    if parcel.has_left() or parcel.stood_down or payer.is_paid_in_shop(view):
         return None
     if not placed.cash_on_delivery:
         is_recorded = view.process.receipts and not outside_account(view).awaited
@@ -67,10 +66,7 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
 
 def due_for_parcel(view: OrderView, number: int) -> int:
     """Return what a parcel collects, also after it has left. The result is 0 if the amount is in doubt."""
-    if not view.placed.cash_on_delivery or _doubt(view):
-        return 0
-    read = view.process.shop.last_read
-    if read and _is_paid_in_shop(view) and not read.is_paid_on_delivery:
+    if not view.placed.cash_on_delivery or _doubt(view) or payer.has_replaced_cash(view):
         return 0
     return parcel_cash.shares(view).get(number, 0)
 
@@ -153,42 +149,17 @@ def require_collected(view: OrderView, quantities: Counter[int], refundable: Cou
     )
 
 
-def _is_paid_in_shop(view: OrderView) -> bool:
-    """Return whether the connected shop has received the payment. After a partial one, its status is `unpaid`."""
-    read = view.process.shop.last_read
-    return read is not None and not read.is_unpaid and read.status != "unpaid"
-
-
-def _doubt(view: OrderView) -> str:  # noqa: PLR0911 - one case per reason
+def _doubt(view: OrderView) -> str:
     """Return why the order's own prices may not be what the customer owes, or an empty string."""
-    shop = view.process.shop
     if view.returns.link and not view.returns.link.to_collect:
         return "this replaces a cash on delivery parcel that was not delivered"
     if any(hold.name == ORIGINAL_DELIVERED for hold in view.order.all_holds):
         return "the original parcel was delivered after all"
-    if any(change.needs_review for change in view.process.shop_changes):
-        return "the order or its payment changed in the shop"
-    has_partial_payment = shop.last_read is not None and not (shop.is_unpaid() or _is_paid_in_shop(view))
-    is_payment_in_doubt = any(conflict.is_payment_in_doubt for conflict in shop.conflicts)
-    if has_partial_payment or is_payment_in_doubt or shop.unexplained_refunds():
-        return "the shop shows a payment, a refund or a warning about the payment"
-    if _has_other_total_in_shop(view):
-        return "the total changed in the shop"
+    if reason := payer.doubt_in_shop(view):
+        return reason
     if _may_have_moved_advance_payment(view):
         return "the order is partly paid, and was edited after another parcel had left"
     return ""
-
-
-def _has_other_total_in_shop(view: OrderView) -> bool:
-    """Return whether the shop's total is neither that of the order nor that of the units that remain."""
-    read = view.process.shop.last_read
-    if read is None or not read.total:  # a total of 0 is unknown
-        return False
-    placed = view.placed
-    original = view.order.original or placed
-    known = (original.total.amount, placed.total.amount, gross_value(placed, units_not_cancelled(view)))
-    rounding = len(placed.lines)  # the shop rounds each line differently
-    return all(abs(read.total - total) > rounding for total in known)
 
 
 def _may_have_moved_advance_payment(view: OrderView) -> bool:

@@ -22,7 +22,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
 from orderwright.domain.process.payments import parcel_cash
 from orderwright.domain.process.payments.approved_refunds import approved_refunds
-from orderwright.domain.process.payments.capture_amounts import paid_units
+from orderwright.domain.process.payments.capture_amounts import gross_value, paid_units, units_not_cancelled
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
 from orderwright.domain.values import by_line
 
@@ -112,6 +112,44 @@ def _is_promised(part: SettledElsewhere) -> bool:
 
 
 # --- a connected shop ---
+
+
+def is_paid_in_shop(view: OrderView) -> bool:
+    """Return whether the connected shop has received the payment. After a partial one, its status is `unpaid`."""
+    read = view.process.shop.last_read
+    return read is not None and not read.is_unpaid and read.status != "unpaid"
+
+
+def has_replaced_cash(view: OrderView) -> bool:
+    """Return whether the connected shop shows a payment, and does not merely assume that the carrier collects it."""
+    read = view.process.shop.last_read
+    return read is not None and is_paid_in_shop(view) and not read.is_paid_on_delivery
+
+
+def doubt_in_shop(view: OrderView) -> str:
+    """Return why the shop may expect another amount than the order's own prices give, or an empty string."""
+    shop = view.process.shop
+    if any(change.needs_review for change in view.process.shop_changes):
+        return "the order or its payment changed in the shop"
+    has_partial_payment = shop.last_read is not None and not (shop.is_unpaid() or is_paid_in_shop(view))
+    is_payment_in_doubt = any(conflict.is_payment_in_doubt for conflict in shop.conflicts)
+    if has_partial_payment or is_payment_in_doubt or shop.unexplained_refunds():
+        return "the shop shows a payment, a refund or a warning about the payment"
+    if _has_other_total_in_shop(view):
+        return "the total changed in the shop"
+    return ""
+
+
+def _has_other_total_in_shop(view: OrderView) -> bool:
+    """Return whether the shop's total is neither that of the order nor that of the units that remain."""
+    read = view.process.shop.last_read
+    if read is None or not read.total:  # a total of 0 is unknown
+        return False
+    placed = view.placed
+    original = view.order.original or placed
+    known = (original.total.amount, placed.total.amount, gross_value(placed, units_not_cancelled(view)))
+    rounding = len(placed.lines)  # the shop rounds each line differently
+    return all(abs(read.total - total) > rounding for total in known)
 
 
 def _reported_by_shop(view: OrderView, read: ShopOrderRead) -> OutsidePayments:
