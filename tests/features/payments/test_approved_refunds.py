@@ -190,7 +190,9 @@ def test_a_deduction_that_is_repeated_after_a_restore_pays_the_difference_once(s
     decide(shop, "refund-1", "deduct")
     shop.restore(backup)
     shop.work()
-    decide(shop, "refund-1", "deduct")
+    with pytest.raises(CommandRefused, match="no open question"):
+        decide(shop, "refund-1", "deduct")
+    shop.do(c.WithdrawRefund("o1", number=1))
     assert at_provider(shop) == POT
 
 

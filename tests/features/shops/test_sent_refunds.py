@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES
 from tests.kit.shop.connected import STAFF
 
@@ -241,3 +241,45 @@ def test_a_restore_from_before_the_request_does_not_repeat_it(connect, outcome):
     shop.settle()
     assert (paid(shop, order), len(shop.fake.refund_requests)) == ([995], 1)
     assert [item.action.startswith(UNCONFIRMED) for item in shop.items()] == ([] if outcome == "pays" else [True])
+
+
+def test_a_refund_in_the_shop_lowers_the_limit_and_raises_the_question(shop):
+    order = shop.order({"CUP": 2})
+    shop.ship(order)
+    shop.settle()
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    with pytest.raises(CommandRefused, match="already got money back"):
+        shop.execute(c.RefundOrder, order, lines={1: 1})
+    effect = shop.execute(c.RefundOrder, order).effect
+    assert (effect.refunded, effect.owed.amount) == (None, 1485)
+
+
+def test_a_refund_by_amount_is_sent(shop):
+    order = shop.order({"CUP": 2})
+    shop.ship(order)
+    shop.settle()
+    shop.execute(c.RefundOrder, order, amount=300)
+    shop.settle()
+    assert (paid(shop, order), shop.problems()) == ([300], [])
+
+
+def test_store_credit_is_left_to_staff(shop):
+    order = returned(shop, outside_gateway=True)
+    shop.settle()
+    assert (paid(shop, order), len(shop.problems())) == ([], 1)
+
+
+def test_a_withdrawn_refund_is_not_sent(shop):
+    order = returned(shop)
+    shop.execute(c.WithdrawRefund, order, number=1)
+    shop.settle()
+    assert (paid(shop, order), shop.problems()) == ([], [])
+
+
+def test_a_refund_that_the_shop_may_be_paying_cannot_be_withdrawn(shop):
+    shop.fake.gateway = lambda: "pays_late"
+    order = returned(shop)
+    shop.sync()
+    with pytest.raises(CommandRefused, match="may be paying"):
+        shop.execute(c.WithdrawRefund, order, number=1)

@@ -6,6 +6,8 @@ import pytest
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.payments.refund_commands import RefundOrder
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.postgres.projections import catch_up
@@ -55,6 +57,44 @@ def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, adm
     form = {"id": "0" * 32, "what": "amount", "amount": "20", "reason": "goodwill"}
     assert "Refund €0.20" in admin.follow(admin.post("/refund/o1", form))
     assert refunds() == [20]
+
+
+def test_the_refund_form_asks_about_an_earlier_refund(refunds, admin):
+    admin.submit("/refund/o1", "/refund/", amount_major="5")
+    assert "already got €5.00 back" in " ".join(admin.page("/refund/o1").text.split())
+    assert 'id="error-earlier_refunds"' in admin.submit("/refund/o1", "/refund/", **{"line-2": "1"}).text
+    admin.submit("/refund/o1", "/refund/", earlier_refunds="deduct", **{"line-2": "1"})
+    assert refunds() == [500, 2500]
+
+
+def test_a_refund_outside_the_gateway_is_listed_and_can_be_withdrawn(refunds, admin, shop):
+    admin.submit("/refund/o1", "/refund/", amount_major="5", outside_gateway="on")
+    assert "Refund 1" in admin.page("/order/o1").text
+    admin.submit("/order/o1", "/withdraw-refund/", number="1")
+    assert (refunds(), len(shop.view("o1").process.outside_withdrawals)) == ([], 1)
+
+
+@pytest.mark.parametrize(("answer", "paid"), [("deduct", [0, 2500]), ("ignore", [3000])])
+def test_a_waiting_refund_has_one_item_whose_form_sends_it(refunds, admin, shop, database, answer, paid):
+    admin.submit("/refund/o1", "/refund/", **{"line-2": "1"})
+    view = shop.view("o1")
+    event = RefundedExternally(
+        payment=view.payment.reference, reference="re_1", amount=view.money(500), at=shop.store.now()
+    )
+    shop.store.append(
+        [AppendRequest(lock="o1", expected=view.versions, events=[("payment-o1", event)], meta=Meta(command_id="sync"))]
+    )
+    drive(shop, lambda: shop.view("o1").process.failed, wake_ready_jobs=True)
+    catch_up(database)
+    listed = admin.page("/attention").text
+    assert "Deduct or ignore" in listed
+    assert "Could not" not in listed
+
+    admin.submit("/attention", "/decide-refund/", earlier_refunds=answer)
+    drive(shop, lambda: shop.view("o1").payment.refunds[len(paid)].is_done(), wake_ready_jobs=True)
+    catch_up(database)
+    assert refunds() == paid
+    assert "Could not" not in admin.page("/attention").text
 
 
 def test_contradictory_refunds_keep_the_input_and_mark_the_field(refunds, admin):
