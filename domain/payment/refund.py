@@ -4,12 +4,10 @@ Each parcel has its own capture, so a refund is split into "shares", one for eac
 approved refunds never exceed the captured amount, so repeated or concurrent requests cannot refund money twice.
 """
 
-from collections import Counter
-
 from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.payment import commands, events, failed_refunds
+from orderwright.domain.payment import commands, events
 from orderwright.domain.payment.state import Payment, Share
 from orderwright.domain.personal import Note
 from orderwright.domain.text import Text
@@ -42,7 +40,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
             raise CommandRefused(
                 "there is nothing to refund: the refund amount must be greater than zero", field="amount"
             )
-        limit = most_refundable(payment, currency)
+        limit = payment.most_refundable(currency)
         if remaining > limit:
             raise CommandRefused(
                 Text(
@@ -84,7 +82,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
         """
         disputed = {dispute.payment for dispute in payment.disputes.values() if dispute.lost}
         unused = {payment.prepayment_id, *payment.external_captures}
-        sources = list(reversed(refundable_by_capture(payment, self.amount.currency).items()))
+        sources = list(reversed(payment.refundable_by_capture(self.amount.currency).items()))
         if self.excess:
             sources.sort(key=lambda source: source[0] not in unused)
         return sorted(sources, key=lambda source: payment.receipts[source[0]].authorization in disputed)
@@ -232,45 +230,3 @@ class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
 def refund_key(parcel: str, share: Share) -> str:
     """Return the idempotency key of the share's latest attempt."""
     return f"{parcel}:refund:{share.ordinal}:{share.tries}"
-
-
-def most_refundable(payment: Payment, currency: str) -> int:
-    """Return the minor units that the provider can still refund. The order's balance may allow less."""
-    return max(0, sum(refundable_by_capture(payment, currency).values()) - payment.taken_back(currency))
-
-
-def refundable_by_capture(payment: Payment, currency: str) -> dict[str, int]:
-    """Return what each capture can still refund. An empty `currency` selects the captures in all currencies.
-
-    A refund that belongs only to an authorization uses up a prepayment's remainder first, then its own capture if that
-    is known, and then the other captures in order.
-    """
-    sources = [capture for capture, money in payment.refund_sources().items() if currency in {"", money.currency}]
-    refundable = {capture: max(0, payment.refundable(capture)) for capture in sources}
-    to_deduct = _refunded_by_authorization(payment, currency)
-    # Each entry is a capture and the most to deduct from it in that step.
-    limits = [(payment.prepayment_id, payment.prepaid_remainder())]
-    limits += [(item.capture, item.amount.amount) for item in payment.external_refunds.values() if not item.failed]
-    limits += refundable.items()
-    for capture, limit in limits:
-        if capture in refundable:
-            reference = payment.receipts[capture].authorization
-            deducted = min(limit, refundable[capture], to_deduct[reference])
-            to_deduct[reference] -= deducted
-            refundable[capture] -= deducted
-    return refundable
-
-
-def _refunded_by_authorization(payment: Payment, currency: str) -> Counter[str]:
-    """Return the refunds that no capture accounts for: external ones, and those of a prepayment that parcels then used."""
-    totals = Counter({reference: payment.refunded_externally_on(reference) for reference in payment.references()})
-    covered = failed_refunds.covered(payment, currency)
-    for number, capture, share in payment.shares():
-        if share.state in failed_refunds.FAILED_OR_SETTLED:  # its capture accounts for the refund that covered it
-            part = min(covered[number], share.amount.amount)
-            covered[number] -= part
-            totals[payment.receipts[capture].authorization] -= part
-    totals = +totals
-    if prepayment := payment.receipts.get(payment.prepayment_id):
-        totals[prepayment.authorization] += max(0, -payment.refundable(payment.prepayment_id))
-    return totals

@@ -7,7 +7,7 @@ authorization, from which the parcels are then captured without a gateway call. 
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal, NamedTuple, assert_never
 
@@ -24,6 +24,9 @@ AMOUNT_MISMATCH = "amount_mismatch"
 """Decline code: the amount that the checkout captured differs from the amount that the order needs."""
 APPROVED = "approved"
 """The outcome of a fraud review that clears the payment."""
+_FAILED = frozenset({"refused", "bounced"})
+_FAILED_OR_SETTLED = _FAILED | {"elsewhere"}
+"""A payout also covers a share that staff have settled, because they settle a share when they see its payout."""
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
@@ -118,9 +121,9 @@ class Refund(Struct, frozen=True, kw_only=True):
     reason: events.RefundReason = events.RefundReason.OTHER
     excess: int | None = None
     may_repeat: int = 0
-    settlements: tuple[ShareSettlement, ...] = ()
+    settlements: tuple[ShareSettlement, ...] = ()  # only released programs read these
 
-    # Only released programs read these: what payouts in its place had paid, or failed to pay, when staff settled it.
+    # What payouts in its place had paid, or failed to pay, when staff settled it.
     paid_externally: int = 0
     failed_externally: int = 0
     paid_by_disputes: int = 0  # part of `paid_externally`
@@ -410,28 +413,48 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return whether there is a usable authorization to capture from."""
         return self.remainder() > 0 and not self.void_failed and not self.lapsed
 
-    # Released programs call these methods. Their rules are in modules that import this one.
-
     def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
-        """Return `failed_refunds.covered` or, with `failed`, `failed_refunds.failed_payouts`."""
-        from orderwright.domain.payment.failed_refunds import covered, failed_payouts
+        """Return what refunds at the provider and lost disputes have paid of each failed refund, by number.
 
-        return failed_payouts(self, currency) if failed else covered(self, currency)
+        Such a "payout" covers the failed shares that were open at its time, oldest refund first. With `failed`, return
+        instead what failed payouts were to pay of the shares that staff have not settled.
+        """
+        unpaid = self.failed_external_refunds()
+        if failed:
+            return _match(self, currency, [_payout(self, refund) for refund in unpaid.values()], _FAILED)
+        payouts = [_payout(self, refund) for key, refund in self.external_refunds.items() if key not in unpaid]
+        lost = [item for item in self.disputes.values() if item.lost and not item.refund]  # else its refund counts
+        payouts += [_Payout(dispute.amount, dispute.unsettled) for dispute in lost]
+        return _match(self, currency, payouts, _FAILED_OR_SETTLED)
 
     def replaced_by_disputes(self, currency: str) -> Counter[int]:
-        from orderwright.domain.payment.failed_refunds import covered_by_disputes
-
-        return covered_by_disputes(self, currency)
+        """Return the part of `replaced_refunds` that lost disputes paid."""
+        return self.replaced_refunds(currency) - replace(self, disputes={}).replaced_refunds(currency)
 
     def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
-        from orderwright.domain.payment.refund import refundable_by_capture
+        """Return what each capture can still refund. An empty `currency` selects the captures in all currencies.
 
-        return refundable_by_capture(self, currency)
+        A refund that belongs only to an authorization uses up a prepayment's remainder first, then its own capture if that
+        is known, and then the other captures in order.
+        """
+        sources = [capture for capture, money in self.refund_sources().items() if currency in {"", money.currency}]
+        refundable = {capture: max(0, self.refundable(capture)) for capture in sources}
+        to_deduct = _refunded_by_authorization(self, currency)
+        # Each entry is a capture and the most to deduct from it in that step.
+        limits = [(self.prepayment_id, self.prepaid_remainder())]
+        limits += [(item.capture, item.amount.amount) for item in self.external_refunds.values() if not item.failed]
+        limits += refundable.items()
+        for capture, limit in limits:
+            if capture in refundable:
+                reference = self.receipts[capture].authorization
+                deducted = min(limit, refundable[capture], to_deduct[reference])
+                to_deduct[reference] -= deducted
+                refundable[capture] -= deducted
+        return refundable
 
     def most_refundable(self, currency: str = "") -> int:
-        from orderwright.domain.payment.refund import most_refundable
-
-        return most_refundable(self, currency)
+        """Return the minor units that the provider can still refund. The order's balance may allow less."""
+        return max(0, sum(self.refundable_by_capture(currency).values()) - self.taken_back(currency))
 
 
 def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
@@ -812,3 +835,47 @@ def _reserve_key(payment: Payment, reserved: events.ReservedKey) -> Payment:
 
 def _sum(total: Money | None, amount: Money) -> Money:
     return amount if total is None else total + amount
+
+
+class _Payout(Struct, frozen=True):
+    amount: Money
+    shares: Collection[tuple[int, str]]  # the refund number and the capture of each share that it can cover
+
+
+def _payout(payment: Payment, refund: ExternalRefund) -> _Payout:
+    shares = {(number, capture) for number, capture, _ in payment.shares() if number in refund.unsent}
+    return _Payout(refund.amount, shares)
+
+
+def _match(payment: Payment, currency: str, payouts: Iterable[_Payout], states: Collection[str]) -> Counter[int]:
+    """Spread the payouts over the shares that are in one of these states."""
+    unpaid = {
+        (number, capture): share.amount.amount
+        for number, capture, share in payment.shares()
+        if share.state in states and share.amount.currency == currency
+    }
+    matched = Counter[int]()
+    for payout in payouts:
+        left = payout.amount.amount if payout.amount.currency == currency else 0
+        for (number, capture), amount in unpaid.items():
+            if (number, capture) in payout.shares:
+                part = min(left, amount)
+                unpaid[number, capture] -= part
+                matched[number] += part
+                left -= part
+    return matched
+
+
+def _refunded_by_authorization(payment: Payment, currency: str) -> Counter[str]:
+    """Return the refunds that no capture accounts for: external ones, and those of a prepayment that parcels then used."""
+    totals = Counter({reference: payment.refunded_externally_on(reference) for reference in payment.references()})
+    covered = payment.replaced_refunds(currency)
+    for number, capture, share in payment.shares():
+        if share.state in _FAILED_OR_SETTLED:  # its capture accounts for the refund that covered it
+            part = min(covered[number], share.amount.amount)
+            covered[number] -= part
+            totals[payment.receipts[capture].authorization] -= part
+    totals = +totals
+    if prepayment := payment.receipts.get(payment.prepayment_id):
+        totals[prepayment.authorization] += max(0, -payment.refundable(payment.prepayment_id))
+    return totals

@@ -13,7 +13,6 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.order.events import EditRefused, HoldReason
-from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, capture_without_call, key_of
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_payment
 from orderwright.domain.process.core.jobs import JobKey
@@ -92,7 +91,7 @@ def _refund_surcharge(view: OrderView, surcharge: Surcharge | None, context: Con
         return ()
     currency = surcharge.amount.currency
     not_refunded = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
-    amount = Money(amount=min(not_refunded, most_refundable(payment, currency)), currency=currency)
+    amount = Money(amount=min(not_refunded, payment.most_refundable(currency)), currency=currency)
     refund = payments.PromiseRefund(
         amount=amount,
         reason=payments.RefundReason.NOT_SENT,

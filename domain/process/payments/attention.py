@@ -166,8 +166,8 @@ def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
             continue
         # The key of the dismissed item contains its amount, so calculate that amount as if the dispute were still won.
         if_won = replace(payment, disputes={**payment.disputes, reference: replace(dispute, lost=False)})
-        paid_if_won = failed_refunds.covered_by_disputes(if_won, currency)
-        for number, paid_again in (failed_refunds.covered_by_disputes(payment, currency) - paid_if_won).items():
+        paid_if_won = if_won.replaced_by_disputes(currency)
+        for number, paid_again in (payment.replaced_by_disputes(currency) - paid_if_won).items():
             asked_of_staff = failed_refunds.uncovered_by_appeals(if_won, currency)[number]
             if _appeal_key(number, asked_of_staff) in view.process.dismissed:
                 amount = view.money(min(asked_of_staff, paid_again))

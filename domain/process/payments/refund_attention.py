@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.payment import failed_refunds
 from orderwright.domain.process.core.attention_item import (
     Action,
     ActionName,
@@ -50,7 +49,7 @@ def unpaid_refund_items(view: OrderView) -> Iterator[Item]:
         if waiting := about_waiting_refund(view, number):
             yield _question_item(view, waiting)
             continue
-        replaced = min(unpaid.amount, failed_refunds.covered(view.payment, unpaid.currency)[number])
+        replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
         amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
         cause = f"refund {number} failed ({codes[0]})"
         if replaced:

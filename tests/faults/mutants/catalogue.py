@@ -246,7 +246,9 @@ MUTANTS: tuple[Mutant, ...] = (
             "return captured.amount if captured else 0",
         ),
         Edit(
-            "domain/process/payments/balance.py", "return min(gateway.held, most_", "return min(gateway.received, most_"
+            "domain/process/payments/balance.py",
+            "return min(gateway.held, view.payment.most_",
+            "return min(gateway.received, view.payment.most_",
         ),
     ),
     _mutant(

@@ -10,7 +10,6 @@ from msgspec import structs
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
-from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
@@ -141,7 +140,7 @@ MUTATIONS: Mapping[str, Mutation] = {
             (
                 refund_limits,
                 "refundable_at_provider",
-                lambda _: lambda view, _gateway: most_refundable(view.payment, ""),
+                lambda _: lambda view, _gateway: view.payment.most_refundable(""),
             ),
         ),
         frozenset({"refund"}),

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.domain.outside import PaymentState, RefundState
-from orderwright.domain.payment import DECIDER, events, failed_refunds
+from orderwright.domain.payment import DECIDER, events
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import Dispute, ExternalRefund, Payment, Receipt, Refund, Share, evolve
 from tests.kit.orders import LATER, NOON, eur
@@ -75,7 +75,7 @@ def test_an_external_refund_replaces_refused_refunds_only_up_to_its_own_amount()
         refunds={1: refund_of(300, "refused"), 2: refund_of(300, "refused")},
         external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(400), unsent=(1, 2))},
     )
-    assert failed_refunds.covered(payment, "EUR") == payment.replaced_refunds("EUR") == {1: 300, 2: 100}
+    assert payment.replaced_refunds("EUR") == payment.replaced_refunds("EUR") == {1: 300, 2: 100}
 
 
 def test_a_lost_dispute_pays_only_the_part_of_a_refused_refund_that_no_external_refund_paid():
@@ -84,7 +84,7 @@ def test_a_lost_dispute_pays_only_the_part_of_a_refused_refund_that_no_external_
         external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(100), unsent=(1,))},
         disputes={"dp_1": Dispute(amount=eur(900), lost=True, unsettled=frozenset({(1, "o1+1")}))},
     )
-    assert failed_refunds.covered_by_disputes(payment, "EUR") == payment.replaced_by_disputes("EUR") == {1: 200}
+    assert payment.replaced_by_disputes("EUR") == payment.replaced_by_disputes("EUR") == {1: 200}
 
     settled = events.RefundSettled(
         number=1, fulfillment_id="o1+1", amount=eur(300), how="elsewhere", by="ada", note="", at=NOON
