@@ -31,11 +31,12 @@ from orderwright.application.ports.store import Meta, RecordedEvent, StockTransa
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
-from orderwright.domain.process import OrderView, Policy
+from orderwright.domain.process import OrderView, OutsideRefundApproved, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments.money_owed import is_left_to_connector
 from orderwright.domain.process.shipping.goods_checks import removal_times
+from orderwright.domain.process.shops.changes import rounding_tolerance, undeducted_refunds
 from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
 from orderwright.domain.text import join
 
@@ -223,6 +224,16 @@ def _repeated_result(
     return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view), notice=notice)
 
 
+def _is_sent_through_shop(paid: OrderView, change: Transition) -> bool:
+    """Return whether the connector pays the command's new debt. It does not after an unexplained refund in the shop."""
+    if any(refund.by_choice for refund in change.find(OutsideRefundApproved)) or not is_left_to_connector(paid):
+        return False
+    paid = after(paid, tuple((stream, (event,)) for stream, event in change.events))
+    open_returns = [item for item in paid.returns.by_number.values() if not item.settlement]
+    for_returns = sum(item.shop_refund.amount.amount for item in open_returns if item.shop_refund)
+    return undeducted_refunds(paid) - for_returns <= rounding_tolerance(paid)
+
+
 def _order_result(
     command: OrderCommand, change: Transition, fillable_orders: Sequence[str], context: CommandContext
 ) -> CommandResult:
@@ -232,7 +243,7 @@ def _order_result(
         other_orders = tuple(sorted(map(decode_id, fillable_orders)))
         effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
         paid = context.linked.get(change.before.paid_order_id(), change.before)
-        if effect.owed and not effect.refunded and is_left_to_connector(paid):
+        if effect.owed and not effect.refunded and _is_sent_through_shop(paid, change):
             effect = replace(effect, owed=None, refunded=effect.owed, refund_condition="through the shop")
     stored = [event for _, event in change.events]
     if not stored:  # nothing changed, so the notice compares the request with what earlier commands stored

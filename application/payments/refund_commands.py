@@ -12,7 +12,7 @@ from orderwright.application.commands.command import (
 )
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
-from orderwright.application.payments.money_effects import money_or_none, total_of
+from orderwright.application.payments.money_effects import money_or_none, newly_owed, total_of
 from orderwright.application.submission import parse_note
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -103,7 +103,7 @@ class RefundOrder(OrderCommand):
         return Effect(
             units=with_skus(change.before, by_line(refund.units)),
             refunded=money_or_none(change.after, refund.amount - refund.outside),
-            owed=money_or_none(change.after, refund.outside),
+            owed=newly_owed(change),
             refund_number=refund.number,
         )
 

@@ -32,20 +32,22 @@ class Limit(NamedTuple):
 
 def order_limit(view: OrderView, *, shipped_only: bool = False) -> Limit:
     """Return the limit of every refund that staff approve. `shipped_only` leaves the money for unshipped goods."""
-    account = outside_account(view)
-    outside = account.refundable
-    outside += min(0, gateway_account(view).held)  # the gateway has returned more than it received
+    gateway = gateway_account(view)
+    # What the shop holds but the provider cannot refund is owed outside. It is negative if too much has gone back.
+    beyond_provider = gateway.held - max(0, refundable_at_provider(view, gateway))
+    if view.has_unshipped_goods():
+        beyond_provider = min(0, beyond_provider)
+    outside = outside_account(view).refundable + beyond_provider
     if not shipped_only:
         return Limit(refund_limit(view), max(0, outside))
-    for_shipped = refundable_outside(view) + _granted_before_shipping(view)
+    for_shipped = _outside_for_shipped(view) + _granted_before_shipping(view) + max(0, beyond_provider)
     return Limit(refundable_for_shipped(view), max(0, min(outside, for_shipped)))
 
 
-def _granted_before_shipping(view: OrderView) -> int:
-    """Return the outside parts of the refunds by amount that cannot have been for shipped goods."""
-    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at]
-    by_amount = [refund for refund in approved_refunds(view) if not (refund.units or refund.shipping)]
-    return sum(refund.outside for refund in by_amount if all(refund.at < left_at for left_at in departures))
+def rounded_to_limit(view: OrderView, price: int) -> int:
+    """Lower the price of shipped goods to the limit if it exceeds that only by the gateway's rounding."""
+    limit = order_limit(view, shipped_only=True).total
+    return limit if limit < price < limit + view.placed.amount_step else price
 
 
 def refund_limit(view: OrderView) -> int:
@@ -70,8 +72,15 @@ def refundable_for_shipped(view: OrderView) -> int:
     return max(0, refundable_at_provider(view, gateway) - reserved)
 
 
-def refundable_outside(view: OrderView) -> int:
+def _outside_for_shipped(view: OrderView) -> int:
     """Return the outside money that has paid for shipped goods and is not yet approved for a refund."""
     unshipped = values.units_not_cancelled(view) - values.paid_units(view)
     account = outside_account(view)
     return account.refundable - (outside_account(view, unshipped).unused - account.unused)
+
+
+def _granted_before_shipping(view: OrderView) -> int:
+    """Return the outside parts of the refunds by amount that cannot have been for shipped goods."""
+    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at]
+    by_amount = [refund for refund in approved_refunds(view) if not (refund.units or refund.shipping)]
+    return sum(refund.outside for refund in by_amount if all(refund.at < left_at for left_at in departures))

@@ -21,6 +21,7 @@ from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import cash_on_delivery, earlier_refunds, lost_refunds, refunds
 from orderwright.domain.process.payments.approved_refunds import Deduction
 from orderwright.domain.process.payments.earlier_refunds import Question, refunded_at_provider
+from orderwright.domain.process.payments.refund_limits import rounded_to_limit
 from orderwright.domain.process.returns import order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import (
@@ -202,7 +203,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
         number=settled.number,
         units=units,
         shipping=shipping,
-        amount=paid.money(due - deduction.total),
+        amount=paid.money(rounded_to_limit(paid, due - deduction.total)),
         deducted=deduction.own,
         deducted_external=deduction.external,
         fee=terms.fee,

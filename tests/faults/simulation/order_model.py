@@ -82,7 +82,7 @@ class Order:
     `was_reduced`: a parcel has lost units that the order must still ship.
     `address`: the number of address changes.
     `refunds`: refunds by number.
-    `unconfirmed_refunds`: the numbers of the refunds that may repeat an earlier one, and so wait for an operator.
+    `unconfirmed_refunds`: the positions of the refunds that may repeat an earlier one, and so wait for an operator.
     `refused_by`: the warehouses that the order must avoid.
     `refund_references`: the gateway's references for completed refunds.
     """
@@ -109,6 +109,7 @@ class Order:
     unpaid: set[str] = field(default_factory=set)
     settled: set[str] = field(default_factory=set)
     refunds: dict[int, dict[str, RefundShare]] = field(default_factory=dict)
+    outside_refunds: int = 0  # those without a part at the gateway
     unconfirmed_refunds: set[int] = field(default_factory=set)
     refund_references: set[str] = field(default_factory=set)
     parcels: dict[str, Parcel] = field(default_factory=dict)
@@ -422,14 +423,19 @@ def _unknown(order: Order, _: str, event: Any) -> None:
 # --- refunds ---
 
 
+def _outside_refund_approved(order: Order, _order_id: str, event: Any) -> None:
+    require(order.edits.paid_by_shop, "nothing was paid outside")
+    order.outside_refunds += not event.refund
+
+
 def _refund_requested(order: Order, order_id: str, event: Any) -> None:
     captures = order.captured | order.edits.captured(order_id)
-    require(event.number == len(order.refunds) + 1, "refund number out of sequence")
+    require(event.number == len(order.refunds) + order.outside_refunds + 1, "refund number out of sequence")
     require(all(share.amount.amount > 0 for share in event.shares) and event.shares, "empty refund")
     order.refunds[event.number] = {share.fulfillment_id: RefundShare(share.amount.amount) for share in event.shares}
     if event.may_repeat:
         require(event.number > 1, "the first refund is marked as a possible repetition")
-        order.unconfirmed_refunds.add(event.number)
+        order.unconfirmed_refunds.add(len(order.refunds))
     if order.taken:  # a prepayment can be refunded before anything ships, as parcel 0
         paid = order.authorized + sum(order.edits.captured(order_id).values())
         shares = [share for refund in order.refunds.values() for share in refund.values()]
@@ -741,7 +747,8 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "Voided": _voided,
     "VoidFailed": _not_voided,
     "RefundPromised": _refund_requested,
-    "OutsideRefundApproved": lambda order, _, __: require(order.edits.paid_by_shop, "nothing was paid outside"),
+    "OutsideRefundApproved": _outside_refund_approved,
+    "OutsideRefundWithdrawn": lambda order, _, __: require(order.edits.paid_by_shop, "nothing was paid outside"),
     "RefundStarted": _refunding,
     "Refunded": _refunded,
     "RefundRefused": _not_refunded,

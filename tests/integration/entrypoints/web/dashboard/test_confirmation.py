@@ -91,7 +91,7 @@ def test_a_waiting_refund_has_one_item_whose_form_sends_it(refunds, admin, shop,
     assert "Could not" not in listed
 
     admin.submit("/attention", "/decide-refund/", earlier_refunds=answer)
-    drive(shop, lambda: shop.view("o1").payment.refunds[len(paid)].is_done(), wake_ready_jobs=True)
+    drive(shop, lambda: any(part.is_done() for part in shop.view("o1").payment.refunds.values()), wake_ready_jobs=True)
     catch_up(database)
     assert refunds() == paid
     assert "Could not" not in admin.page("/attention").text
