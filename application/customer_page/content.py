@@ -1,7 +1,7 @@
 """Select what a customer may see of an order.
 
 Templates get only these values, so they cannot reveal a risk result, a cancellation reason, a note, a decline code, or
-any hold but that for a declined payment. All units that wait for anything but stock form one group, whether or not they
+any hold but that for a payment. All units that wait for anything but stock form one group, whether or not they
 are allocated to a parcel.
 """
 
@@ -19,7 +19,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.prices import Totals, kept_units, priced_items, totals
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
-from orderwright.domain.process.payments.amount_due import due_from_customer
+from orderwright.domain.process.payments.amount_due import due_from_customer, is_held_for_transfer
 from orderwright.domain.process.payments.balance import balance, outside_account
 from orderwright.domain.process.payments.refunds import amount_awaiting_decision
 from orderwright.domain.process.returns.eligibility import units_of
@@ -67,9 +67,9 @@ class CustomerReturn:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitedPayment:
-    """The payment that a declined order waits for. A gift has no `amount`, and no `url`, which would reveal it."""
+    """The payment that a held order waits for. A gift has no `amount`, and no `url`, which would reveal it."""
 
-    cause: Literal["declined", "expired"]
+    cause: Literal["declined", "expired", "requested"]
     amount: Money | None
     deadline: datetime | None
     url: str
@@ -81,6 +81,7 @@ class OrderContent:
 
     `id` and `replacements` are the shop's order IDs. `not_before` is the release date of a preorder that waits for it.
     Without `totals`, the page shows no prices. `return_days` is 0 if the order has no goods that could be returned.
+    `still_to_pay` is an open invoice, transfer or cash on delivery, in minor units. It is 0 for a gift.
     """
 
     id: str
@@ -98,6 +99,7 @@ class OrderContent:
     totals: Totals | None = None
     return_days: int = 0
     payment: AwaitedPayment | None = None
+    still_to_pay: int = 0
 
     def money(self, amount: int) -> Money:
         return Money(amount=amount, currency=self.refunded.currency)
@@ -162,6 +164,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
         totals=totals(placed, order.cancelled) if shows_prices else None,
         return_days=return_days if has_goods else 0,
         payment=_awaited_payment(view, payment_url, is_gift=is_gift),
+        still_to_pay=0 if is_gift else balance(view).awaited,
     )
 
 
@@ -188,8 +191,9 @@ def _awaited_payment(view: OrderView, payment_url: str, *, is_gift: bool) -> Awa
     due = due_from_customer(view)
     if due is None:
         return None
+    failure: Literal["declined", "expired"] = "expired" if due.has_expired else "declined"
     return AwaitedPayment(
-        cause="expired" if due.has_expired else "declined",
+        cause="requested" if is_held_for_transfer(view) else failure,
         amount=None if is_gift else due.amount,
         deadline=due.deadline,
         url="" if is_gift else payment_link(payment_url, view.order_id, due.amount),

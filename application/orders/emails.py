@@ -19,6 +19,7 @@ _DESCRIPTIONS = {
     Template.READY_FOR_PICKUP: "parcel {parcel} ready for pickup",
     Template.PLACED: "order confirmation",
     Template.DELAYED: "delay notice",
+    Template.PAYMENT_REQUESTED: "payment request",
     Template.REFUNDED: "refund notice",
     Template.REPAID: "refund notice",
     Template.CANCELLED: "cancellation notice",

@@ -61,6 +61,10 @@ class ChangePaymentToken(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         require_gateway(context, field="token")
+        if is_held_for_transfer(view):  # a new token would end the hold, although the gateway collects nothing
+            raise CommandRefused(
+                "the order waits for a payment outside the gateway; record that payment when it arrives", field="token"
+            )
         is_unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
         token = stored_token(self.token, view, context)
         changes = on_order(

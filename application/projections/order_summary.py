@@ -24,6 +24,7 @@ from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.core.events import AwaitedPaymentReceived, MoneyOwedSettled, ReplacementUnpaid
 from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.payer import promised
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -230,7 +231,7 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         paid=placed.settled_elsewhere(),
         returned=0,
         payment_phase="none",
-        is_payment_routine=not (placed.cash_on_delivery or any(part.paid_later for part in placed.settled)),
+        is_payment_routine=not promised(placed),
         awaited=0,
     )
 

@@ -258,7 +258,7 @@ class Settings(BaseModel):
         "https://shop.example/pay/{order}; it may also contain {amount} and {currency}",
     )
     payment_update_timeout_s: Seconds = Field(
-        3 * 86_400.0, description="how long a customer has to update a declined payment method"
+        3 * 86_400.0, description="how long a customer has to update a declined payment method or to make a transfer"
     )
 
     # --- Stripe ---

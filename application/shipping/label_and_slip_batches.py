@@ -28,18 +28,20 @@ from orderwright.application.shipping.label_defaults import LabelDefaults, ShopW
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
 from orderwright.application.shipping.packing_slips import Slip, render_slips
-from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry
+from orderwright.application.shipping.pick_list import PickListQuery, order_texts, pick_list_entry
 from orderwright.application.shipping.printing import record_printed
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Document
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.printouts import is_printed
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import fulfillment_stream
+from orderwright.domain.values import Money
 
 _ACCESSES: dict[Document, str] = {
     "label": "label of parcel {number} of order {order}",
@@ -246,7 +248,16 @@ class PrintBatchBuilder:
             parcel.view.placed.language,
             parcel.view.placed.ordered_at or parcel.view.placed.placed_at,
             is_link_emailed=not (read and read.shop_sends_emails),
+            open_invoice=self._open_invoice(parcel.view),
         )
+
+    def _open_invoice(self, view: OrderView) -> Money | None:
+        """Return what is still to pay. A gift's slip has no amount, and cash on delivery is stated per parcel."""
+        awaited = balance(view).awaited
+        if not awaited or view.placed.cash_on_delivery:
+            return None
+        _, gift_message = order_texts(view, self.pick_list.keys())
+        return None if gift_message else view.money(awaited)
 
     def _select(self, selection: Selection, document: Document) -> tuple[list[_Parcel], list[SkippedParcel], bool]:
         """Return each selected parcel once, those that do not exist, and whether the pick list continues."""

@@ -16,7 +16,7 @@ from markupsafe import Markup
 
 from orderwright.application.files.file_problem import FileProblem, template_problem
 from orderwright.application.files.text_files import read_text
-from orderwright.application.queries.locale_formatting import format_long_date
+from orderwright.application.queries.locale_formatting import amount, format_long_date
 from orderwright.application.settings.branding import read_logo, shop_name
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.html_documents import TEMPLATES, data_url
@@ -24,7 +24,7 @@ from orderwright.application.shipping.pick_list import PickListEntry
 from orderwright.application.translations.catalogs import load_catalogs
 from orderwright.application.translations.shop_details import ShopDetails, address_lines
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.values import Address
+from orderwright.domain.values import Address, Money
 
 log = structlog.get_logger()
 
@@ -41,6 +41,7 @@ class Slip(NamedTuple):
     language: str
     ordered_at: datetime
     is_link_emailed: bool = True  # a connected shop's own emails do not link to the customer's page
+    open_invoice: Money | None = None
 
 
 def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:
@@ -76,6 +77,7 @@ def _render(slips: Sequence[Slip], settings: Settings, directory: Path | None) -
     sheets = []
     for slip in slips:
         t = catalogs.translator(slip.language)
+        invoice = slip.open_invoice
         body = template.render(
             **t.variables(),
             **details.variables(t),
@@ -85,6 +87,7 @@ def _render(slips: Sequence[Slip], settings: Settings, directory: Path | None) -
             order_date=format_long_date(slip.ordered_at.astimezone(settings.zone), t.locale),
             address_lines=partial(address_lines, locale=t.locale),
             shop=shop_name(settings),
+            still_to_pay=amount(invoice.amount, invoice.currency, t.locale) if invoice else "",
             logo=bool(logo),
             return_days=settings.return_window_days,
             has_page=bool(settings.customer_url) and slip.is_link_emailed,

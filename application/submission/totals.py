@@ -38,6 +38,8 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
         yield FieldError(field="settled", reason="is more than the total")
     if order.cash_on_delivery > settled:
         yield FieldError(field="cash_on_delivery", reason="is more than `settled`; list the amount there too")
+    elif order.cash_on_delivery and 0 < _paid_later(order) < order.cash_on_delivery:
+        yield FieldError(field="cash_on_delivery", reason="is more than the parts of `settled` with `paid_later`")
     if order.wait_for_payment:
         yield from _wait_for_payment_errors(order, settled)
     if order.payment is None and settled < order.total:
@@ -53,6 +55,10 @@ def require_payable(order: OrderSubmission, check: PayableCheck) -> None:
     due = order.total - sum([part.amount for part in order.settled])
     if order.payment and due:
         check(Money(amount=due, currency=order.currency), order.payment.token)
+
+
+def _paid_later(order: OrderSubmission) -> int:
+    return sum(part.amount for part in order.settled if part.paid_later)
 
 
 def _wait_for_payment_errors(order: OrderSubmission, settled: int) -> Iterator[FieldError]:

@@ -39,7 +39,7 @@ class Totals(Struct, frozen=True, kw_only=True):
 
 
 class AmountDue(Struct, frozen=True, kw_only=True):
-    """What a customer must pay after a failed payment. The unshipped goods are cancelled at the `deadline`, if any."""
+    """What a customer must pay to end a payment hold. The unshipped goods are cancelled at the `deadline`, if any."""
 
     amount: Money
     deadline: datetime | None
@@ -64,6 +64,8 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     to_follow: tuple[PricedItem, ...] = ()  # the goods still to come, if the email is about a part of the order
     totals: Totals | None = None
     due: AmountDue | None = None
+    still_to_pay: Money | None = None  # the order's open invoice, transfer or cash on delivery
+    pay_on_delivery: Money | None = None  # what the customer pays on receiving the goods that the email announces
     currency: str = ""
     return_fee: Money | None = None
     outside_refund: Money | None = None  # the part of a refund that the shop pays outside the gateway

@@ -35,6 +35,7 @@ from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import expiry, timing
+from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.payments.balance import refunds_due
 from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
@@ -500,8 +501,8 @@ def applicable_emails(view: OrderView) -> list[tuple[int, int]]:
     if repayments := view.process.repayments:
         announced = [number for number, repayment in enumerate(repayments, start=1) if repayment.notify]
         emails += [(0, ordinals.email_ordinal(Template.REPAID, number)) for number in announced]
-    if HoldReason.AWAITING_PAYMENT in view.order.holds and view.payment.declined:
-        emails.append((0, ordinals.email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
+    if HoldReason.AWAITING_PAYMENT in view.order.holds:
+        emails += _payment_emails(view)
     if view.returns.by_number:
         emails += _return_emails(view)
     for edit in view.order.edits:
@@ -512,6 +513,14 @@ def applicable_emails(view: OrderView) -> list[tuple[int, int]]:
         if (resend.part, resend.ordinal) in emails:
             emails.append((resend.part, ordinals.email_ordinal(Template.RESENT, number)))
     return emails
+
+
+def _payment_emails(view: OrderView) -> Iterator[tuple[int, int]]:
+    """Yield the email that asks the customer of a held order to pay."""
+    if view.payment.declined:
+        yield 0, ordinals.email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)
+    elif due_from_customer(view):
+        yield 0, Template.PAYMENT_REQUESTED
 
 
 def _ready_email(view: OrderView, parcel: Fulfillment) -> int:

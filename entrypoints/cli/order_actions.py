@@ -215,14 +215,17 @@ def collect(
     amount: Annotated[
         str | None,
         typer.Option(
-            help="amount that the customer paid another way, as a decimal (5.00) or in minor currency units (500); the "
-            "command is refused if another amount is due"
+            help="amount that the customer paid another way, as a decimal (5.00) or in minor currency units (500); "
+            "after a failed payment, it must equal the amount due"
         ),
     ] = None,
     note: Note = "",
 ) -> int:
-    """Resolve a failed payment: of parcels that shipped unpaid, or of an order that is on hold after a decline.
+    """Record a payment that an order awaits, or resolve a failed payment.
 
+    For an invoice or a bank transfer, use `--how elsewhere --amount AMOUNT`. The amount can be a partial payment.
+
+    A failed payment is that of parcels that shipped unpaid, or of an order that is on hold after a decline.
     For a declined order, `--how elsewhere` records the whole amount due, and the order ships without a charge. That
     requires --amount if any of the order's goods have shipped unpaid.
     """

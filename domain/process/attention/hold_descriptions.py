@@ -18,7 +18,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, A
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
-from orderwright.domain.process.payments.amount_due import amount_due, due_before_shipping
+from orderwright.domain.process.payments.amount_due import amount_due, due_before_shipping, is_held_for_transfer
 from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import balance, funding, gateway_account, to_charge, to_refund
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
@@ -184,6 +184,8 @@ def _payment_failure(view: OrderView) -> str:
     payment = view.payment
     due = amount_due(view)
     amount = Text(", and ", due.amount, " is due") if due else ""
+    if is_held_for_transfer(view):
+        return Text("the customer pays in advance", amount)
     if not payment.declined:
         return Text("the authorization has ended", amount) if due else ""
     code = payment.decline_codes[payment.authorizations]
@@ -200,13 +202,18 @@ def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]
     if is_unverified(view):
         advice = "Check the invoice and the API key's permissions at the payment provider, then release the order."
         return advice, (release,)
+    due = due_before_shipping(view)
+    record = Action(ActionName.RECORD_PAID_ELSEWHERE, view.order_id, amount=due, when=Condition.PAID_ELSEWHERE)
+    if due and is_held_for_transfer(view):
+        advice = "Record the payment when it arrives, or cancel the order. Release it only to ship unpaid."
+        return advice, (record, *cancel, replace(release, when=Condition.SHIP_REGARDLESS))
     change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
     advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
     advice += ", or cancel the order." if cancel else "."
     actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
-    if due := due_before_shipping(view):
+    if due:
         advice += " If the customer has paid another way, record that payment."
-        actions += (Action(ActionName.RECORD_PAID_ELSEWHERE, view.order_id, amount=due, when=Condition.PAID_ELSEWHERE),)
+        actions += (record,)
     return advice, actions
 
 

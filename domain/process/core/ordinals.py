@@ -14,6 +14,7 @@ class Template:
     PLACED = 2
     DELAYED = 3
     READY_FOR_PICKUP = 4
+    PAYMENT_REQUESTED = 5
     PAYMENT_DECLINED = 1_000  # plus the number of the authorization
     CANCELLED = 2_000  # plus the number of the cancellation
     REFUNDED = 3_000_000  # plus the number of the refund

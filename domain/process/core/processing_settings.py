@@ -31,7 +31,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     """Settings used by the process manager and the steps.
 
     - `backorder_recheck`, `backorder_wait`: how often a backorder looks for stock, and how long until it is cancelled.
-    - `payment_answer`: how long the customer has to replace a declined payment or to pay for an edit.
+    - `payment_answer`: how long the customer has to replace a declined payment, make a transfer or pay for an edit.
     - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
     - `reserve_paid_preorders`: a paid preorder reserves its stock from its order date.
     - `label_keys_expire`: whether `key_window` also applies to label purchases.

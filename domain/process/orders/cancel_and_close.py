@@ -55,7 +55,8 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
             reason=None, name=expired.name, note="nothing is left to hold", by="timer", at=context.now
         )
         return StepResult(changes=on_order(view, release))
-    reason = CancelReason.DECLINED if expired.reason is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
+    is_declined = expired.reason is HoldReason.AWAITING_PAYMENT and not view.placed.wait_for_payment
+    reason = CancelReason.DECLINED if is_declined else CancelReason.EXPIRED
     note = f"the hold {expired.name} expired"
     return StepResult(changes=cancel_unshipped(view, reason, context, note=note, by="timer"))
 

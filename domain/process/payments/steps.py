@@ -24,6 +24,7 @@ from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.expiry import end_if_unusable
 from orderwright.domain.process.payments.refunds import approve_due_refunds
 from orderwright.domain.process.payments.sync import request_early_sync, request_sync
@@ -216,6 +217,23 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     is_checkout_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
     until = None if is_checkout_completed or view.has_unpaid_shipment() else now + context.policy.payment_answer
     return on_order(view, PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until))
+
+
+def needs_transfer_hold(view: OrderView) -> bool:
+    """Return whether the order must wait for its promised payment. It is held only once, so staff can ship it unpaid."""
+    if not view.placed.wait_for_payment:
+        return False
+    was_held = any(hold.reason is HoldReason.AWAITING_PAYMENT and hold.by == "payment" for hold in view.order.all_holds)
+    return not was_held and balance(view).awaited > 0
+
+
+def hold_for_transfer(view: OrderView, context: Context) -> Changes:
+    """Place the hold of a declined payment, with the same deadline, if the order must wait for its payment."""
+    if not needs_transfer_hold(view):
+        return ()
+    until = context.now + context.policy.payment_answer
+    hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note="", by="payment", at=context.now, until=until)
+    return on_order(view, hold)
 
 
 def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:

@@ -20,9 +20,10 @@ from orderwright.domain.process.core.pending_calls import awaited, unexpected_re
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
-from orderwright.domain.process.payments.amount_due import due_before_shipping
+from orderwright.domain.process.payments.amount_due import due_before_shipping, is_held_for_transfer
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
+from orderwright.domain.process.payments.steps import needs_transfer_hold
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.recovery import goods, money
 from orderwright.domain.process.recovery.draft import Call, Draft
@@ -257,7 +258,8 @@ def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Con
             yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
-    if view.payment.declined and due_before_shipping(view):  # the deadline would cancel goods that may be paid
+    has_deadline = (view.payment.declined and due_before_shipping(view)) or is_held_for_transfer(view)
+    if has_deadline or needs_transfer_hold(view):  # the deadline would cancel goods that may be paid
         yield (
             "the customer may have paid another way after the backup; if so, record that payment again and repeat the "
             "recovery before you release the order"

@@ -1,7 +1,8 @@
 """The allocation step: split an order across warehouses, allocate stock and backorder out-of-stock units.
 
 The step starts at `begin_allocate`. Its result is a "plan": the new parcels (`Assignment`s) and the backorders. Digital
-products need no stock, so the step marks them as delivered immediately.
+products need no stock, so the step marks them as delivered immediately. An order with `wait_for_payment` gets its
+parcels, which reserve the stock, and a hold in the same transaction. Its digital products wait for the release.
 
 `sourcing.py` selects the candidate warehouses. `parcel_contents.py` and `backorders.py` apply the plan to the parcels
 and the queues; other steps and commands use them too. `backorders.py` defines the terms "place" and "claim".
@@ -21,7 +22,7 @@ from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.process.custom_steps.progress import blocks
-from orderwright.domain.process.payments.steps import defer_until_payable
+from orderwright.domain.process.payments.steps import defer_until_payable, hold_for_transfer, needs_transfer_hold
 from orderwright.domain.process.payments.timing import release_date, reserves_stock
 from orderwright.domain.process.stock.backorders import (
     available_units,
@@ -75,6 +76,9 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
         return StepResult(again_after=due - context.now)
 
     demand, digital = split_physical_and_digital(order)
+    must_hold = needs_transfer_hold(view)
+    if must_hold:
+        digital = ()
     pickup = pickup_sender(view.placed, context)
     warehouses = candidate_warehouses(view, demand, context)
     lacks_pickup_store = pickup == "customer" and context.warehouses and not warehouses
@@ -110,6 +114,8 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     for assignment in assignments:
         changes += create_parcel(view, assignment, _parcel_setup(assignment.warehouse, pickup, context), context)
     changes += update_queues(view, claims, context)
+    if must_hold:
+        changes += hold_for_transfer(after(view, changes), context)
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
     again_after = context.policy.backorder_recheck if joined else None
     return StepResult(changes=changes, again_after=again_after, wakes=orders_behind_bundles(view, claims, context))

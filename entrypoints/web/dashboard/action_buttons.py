@@ -13,7 +13,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item
-from orderwright.domain.process.payments.amount_due import due_before_shipping
+from orderwright.domain.process.payments.amount_due import recordable_payment
 from orderwright.domain.process.payments.refund_decisions import withdrawable_numbers
 from orderwright.domain.process.payments.refund_limits import order_limit
 from orderwright.domain.process.returns import eligibility
@@ -66,7 +66,7 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
     edit = Button("edit_order_form", "Edit items", target)
     candidates = (
         (collect, bool(order.unpaid or cancelled_surplus(view))),
-        (Button("record_payment_form", "Record payment", target), due_before_shipping(view) is not None),
+        (Button("record_payment_form", "Record payment", target), recordable_payment(view) is not None),
         (Button("release_form", "Release", target), is_held),
         (edit, can_edit),
         (Button("address_form", "Change address", target), is_unshipped),

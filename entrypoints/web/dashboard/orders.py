@@ -42,7 +42,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
-from orderwright.domain.process.payments.amount_due import due_before_shipping
+from orderwright.domain.process.payments.amount_due import due_before_shipping, recordable_payment
 from orderwright.domain.process.payments.approved_refunds import statuses
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.values import Address, by_line
@@ -142,7 +142,9 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if revealed else None,
         "cancellable": form_lines(order, cancellable_units(order.view), components=False),
-        "due": due_before_shipping(order.view),
+        "awaited": order.balance.awaited,
+        "is_declined": bool(order.balance.due and due_before_shipping(order.view)),
+        "due": recordable_payment(order.view),
         "choices": {"hold": HoldReason, "cancel": CancelReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
@@ -246,7 +248,7 @@ def balance_rows(order: OrderDetail) -> list[tuple[str, int]]:
         ("Released", order.summary.voided),
         ("Paid at checkout", order.paid_at_checkout),
         ("Charged", balance.received - order.paid_at_checkout),
-        *((f"Paid {means_of_payment(part)}", part.amount) for part in balance.elsewhere),
+        *((f"Paid {means_of_payment(part)}", part.amount) for part in balance.elsewhere if not part.paid_later),
         ("Refunded", balance.refunded),
         ("Repaid to the customer", balance.repaid),
         ("Lost in disputes", balance.lost),
@@ -362,7 +364,7 @@ def collect(context: RequestContext, order_id: str) -> ViewResult:
 
 
 def record_payment(context: RequestContext, order_id: str) -> ViewResult:
-    """Record that the customer of a declined order has paid another way."""
+    """Record a payment that the order awaits, or one that replaces a declined payment."""
     amount = entered_amount(context, order_id)
     if amount is None:
         raise CommandRefused("enter the amount that the customer has paid", field="amount")

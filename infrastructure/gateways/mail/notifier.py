@@ -37,7 +37,9 @@ from orderwright.infrastructure.gateways.provider import ProductNames
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 _LABEL_POLL_INTERVAL = timedelta(seconds=30)
-_EMAILS_ABOUT_MONEY = frozenset({"order_placed", "order_edited", "payment_declined", "payment_unfinished"})
+_EMAILS_ABOUT_MONEY = frozenset(
+    {"order_placed", "order_edited", "payment_declined", "payment_unfinished", "payment_requested"}
+)
 """The emails that show the prices of a gift. The buyer may forward the others to its recipient."""
 
 
@@ -76,7 +78,7 @@ class SmtpNotifier:
         if details.approval == "may_wait":
             return Pending(reference=request.key, after=_LABEL_POLL_INTERVAL)
         if person.gift_message and request.template not in _EMAILS_ABOUT_MONEY:
-            details = replace(details, currency="")
+            details = replace(details, currency="", still_to_pay=None)
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
         order = facts.get("order_number") or id_encoding.decode_id(request.order_id)
         email = self.renderer.render(request.template, facts, order=order, to=customer, details=self._named(details))

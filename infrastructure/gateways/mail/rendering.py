@@ -103,6 +103,7 @@ class EmailRenderer:
             **template_context.DEFAULTS.get(name, {}),
             **template_context.build_context(facts, t.locale, self._links),
             **template_context.item_variables(details, t.locale),
+            **template_context.open_amount_variables(details, t.locale),
             **t.variables(),
             "order": template_context.one_line(order),
             "name": template_context.one_line(to),

@@ -65,6 +65,7 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "ready_for_pickup": tuple({**lines, "store": "MAIN"} for lines in _LINES),
     "payment_declined": (_AMOUNT_DUE, {**_AMOUNT_DUE, "cause": "expired"}, {}),
     "payment_unfinished": (_AMOUNT_DUE, {}),
+    "payment_requested": (_AMOUNT_DUE, {}),
     "order_cancelled": _REASONS,
     "lines_cancelled": tuple({**reason, **lines} for reason in _REASONS for lines in _LINES),
     "refunded": ({"amount": "1990", "currency": "EUR"},),
@@ -75,11 +76,14 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
 DEFAULTS: Mapping[str, Variables] = {
     "order_delayed": {"expected_on": ""},
     "payment_declined": dict.fromkeys(_AMOUNT_DUE, ""),
+    "payment_requested": dict.fromkeys(_AMOUNT_DUE, ""),
     "payment_unfinished": dict.fromkeys(_AMOUNT_DUE, ""),
 }
 """The values of variables that a request may omit, by email."""
 
-OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "ready_for_pickup", *_RETURN_EMAILS})
+OPTIONAL_EMAILS = frozenset(
+    {"order_placed", "order_delayed", "order_edited", "ready_for_pickup", "payment_requested", *_RETURN_EMAILS}
+)
 """Emails that not every shop sends. A language of the plain design may omit them."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -127,6 +131,12 @@ def item_variables(details: EmailDetails, locale_: Locale) -> dict[str, object]:
         "removed_items": list(map(describe, details.removed)),
         "to_follow": [describe(item) | {"price": ""} for item in details.to_follow],
     }
+
+
+def open_amount_variables(details: EmailDetails, locale_: Locale) -> dict[str, str]:
+    """Return `still_to_pay` and `pay_on_delivery`. Each is empty if there is no such amount."""
+    amounts = {"still_to_pay": details.still_to_pay, "pay_on_delivery": details.pay_on_delivery}
+    return {name: amount(money.amount, money.currency, locale_) if money else "" for name, money in amounts.items()}
 
 
 def _split_lines(text: str) -> tuple[list[str], int]:

@@ -18,7 +18,20 @@ from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMP
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
-COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction", "status_url", "items", "removed_items"})
+COMMON_VARIABLES = frozenset(
+    {
+        "order",
+        "name",
+        "shop",
+        "language",
+        "direction",
+        "status_url",
+        "items",
+        "removed_items",
+        "still_to_pay",
+        "pay_on_delivery",
+    }
+)
 """Variables available in every template."""
 
 _ITEMS = (PricedItem(line=1, sku="A", name="Cup", quantity=2, price=1990),)

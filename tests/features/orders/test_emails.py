@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.core.order_view import extend
 from orderwright.domain.process.scheduling import desired_jobs
 from orderwright.infrastructure.serialization import codec
@@ -190,3 +191,16 @@ def test_an_email_about_removed_units_mentions_a_refund_only_if_they_were_paid(
     shop.do(command)
     [email] = texts(inbox, "has been")
     assert ("We are refunding what you have paid beyond the new total." in email) == is_mentioned
+
+
+@pytest.mark.parametrize("cause", ["staff", "timeout", "policy"])
+def test_the_cancellation_of_all_that_is_left_is_partial_if_other_goods_ship(shop, inbox, cause):
+    policy = ShippingPolicy.CANCEL_REMAINDER if cause == "policy" else ShippingPolicy.PARTIAL
+    shop.order(CUPS, LID, email=EMAIL, shipping_policy=policy.value)
+    shop.ship(outcome=None)
+    if cause == "staff":
+        shop.do(c.CancelOrder("o1"))
+    shop.advance(days=31)
+    [text] = texts(inbox, "cancelled")
+    assert text.startswith("Part of your order has been cancelled")
+    assert "We have cancelled these items:\n\n- 1 x Lid: €5.00\n\n" in text

@@ -374,24 +374,25 @@ def test_a_phone_order_is_paid_by_bank_transfer_invoice_or_card(shop):
     [submit] = ORDERS.shell_blocks_under("Enter a phone order")
     shop.run(submit)
     order = json.loads(Path("phone-order.json").read_text(encoding="utf-8"))
-    [transfer] = order.pop("settled")
-    invoice = transfer | json.loads("{" + ORDERS.span('"by"') + "}")
-    shop.client.submit(order | {"order_id": "PHONE-2", "settled": [invoice]})
-    shop.client.submit(order | {"order_id": "PHONE-3", "payment": {"token": "tok_visa_4242"}})
+    del order["settled"]
+    [invoice] = ORDERS.shell_blocks_under("Accept payment by bank transfer or invoice")
+    assert re.search(r"INVOICE-1 .*24\.80.*24\.80", shop.run(invoice))
+    assert not shop.client.list_orders(awaits_payment=True).items
+    shop.client.submit(order | {"order_id": "PHONE-2", "payment": {"token": "tok_visa_4242"}})
     shop.pipeline.run_until_idle()
-    orders = [shop.order(f"PHONE-{number}") for number in (1, 2, 3)]
+    orders = [shop.order(order_id) for order_id in ("PHONE-1", "INVOICE-1", "PHONE-2")]
     assert [order.outcome for order in orders] == ["delivered"] * 3
     assert [order.captured for order in orders] == [0, 0, 2480]
     methods = {row["order_id"]: row["payment_method"] for row in shop.shell.json("report", "sales")}
-    assert methods == {"PHONE-1": "Bank transfer", "PHONE-2": "Invoice", "PHONE-3": "gateway"}
+    assert methods == {"PHONE-1": "Bank transfer", "INVOICE-1": "Invoice", "PHONE-2": "gateway"}
 
-    shop.run("payments refund PHONE-2 --all")
-    assert shop.attention() == [("PHONE-2", "money_owed")]
-    assert "refund" not in shop.run("orders emails PHONE-2 --json")
+    shop.run("payments refund INVOICE-1 --all")
+    assert shop.attention() == [("INVOICE-1", "money_owed")]
+    assert "refund" not in shop.run("orders emails INVOICE-1 --json")
     [item] = shop.shell.json("attention", "list")
     shop.run(item["command"])
     assert shop.attention() == []
-    assert "refund" in shop.run("orders emails PHONE-2 --json")
+    assert "refund" in shop.run("orders emails INVOICE-1 --json")
 
 
 def test_csv_files_change_stock_and_cancel_orders(shop):

@@ -123,6 +123,17 @@ def test_a_declined_order_shows_the_amount_due_the_deadline_and_the_link_until_i
     assert "15.00" not in gift.response.text
 
 
+def test_the_page_says_what_is_still_to_pay_unless_the_order_is_a_gift(site):
+    later = [{"by": "Invoice", "amount": 1500, "paid_later": True}]
+    assert "€15.00 is still to pay" in site.submit("A-1", settled=later).get()
+    assert "15.00" not in site.submit("A-2", settled=later, gift_message="Enjoy").get()
+    visitor = site.submit("A-3", settled=later, wait_for_payment=True)
+    assert "Amount due: €15.00" in visitor.get()
+    assert "We will send your order when your payment has arrived. Please pay by" in visitor.get()
+    site.do(c.CollectPayment("A-3", how="elsewhere", amount=1500))
+    assert "pay" not in visitor.get()
+
+
 @pytest.mark.parametrize("url", ["shop.example/pay", "https://shop.example/{id}", "https://{order}.example"])
 def test_an_invalid_payment_url_is_refused(url):
     with pytest.raises(Misconfigured, match="payment_url"):

@@ -286,6 +286,7 @@ def test_each_tab_lists_its_orders_and_keeps_the_other_filters(staff):
         "Waiting for stock": ["wait"],
         "On hold": ["held"],
         "In transit": ["sent"],
+        "Awaiting payment": [],
         "Needs attention": ["held"],
     }
     statuses = ["not charged cancelled", "paid in transit", "approved on hold", "approved waiting for stock", "to ship"]
@@ -334,3 +335,26 @@ def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monk
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     shown = CliRunner().invoke(app, ["orders", "show", "o1", "-o", "table"]).stdout
     assert re.search(r"BALANCE\s.*\sEUR 24.99 +EUR 24.99 +EUR 10.00 +EUR 0.00 +EUR 0.00", shown, re.DOTALL)
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_staff_find_an_order_with_money_still_to_pay_and_record_it(staff, waits):
+    staff.order("o1", CUP, settled=[{"by": "Invoice", "amount": 2499, "paid_later": True}], wait_for_payment=waits)
+    staff.order("o2", CUP)
+    [row] = staff.rows("/orders?awaits_payment=1")
+    assert "€24.99 to pay awaiting payment" in row
+    assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())
+    staff.browser.submit("/order/o1", "/record-payment/", amount_major="20")
+    assert "Net paid €20.00 Still to pay by Invoice €4.99" in text(staff.html())
+    staff.browser.submit("/order/o1", "/record-payment/", amount_major="4.99")
+    staff.pipeline.run_until_idle(deliver=False)
+    assert not staff.rows("/orders?awaits_payment=1")
+    assert "Record payment" not in staff.html()
+
+
+def test_a_slip_says_what_is_still_to_pay_unless_it_is_for_a_gift(staff):
+    invoice = [{"by": "Invoice", "amount": 2499, "paid_later": True}]
+    staff.order("o1", CUP, settled=invoice)
+    staff.order("o2", CUP, settled=invoice, gift_message="Enjoy")
+    assert "€24.99 is still to pay" in staff.browser.page("/slip/1/o1").text
+    assert "24.99" not in staff.browser.page("/slip/1/o2").text

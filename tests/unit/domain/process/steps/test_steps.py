@@ -279,7 +279,7 @@ OUT_OF_STOCK = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=
     ("view", "part", "ordinal", "template"),
     [
         (handed_over(ONE_PARCEL), 1, Template.SHIPPED, "parcel_shipped"),
-        (view_after(OUT_OF_STOCK, view=authorized()), 0, Template.CANCELLED + 1, "order_cancelled"),
+        (view_after(OUT_OF_STOCK, view=authorized()), 0, Template.CANCELLED + 1, "lines_cancelled"),
         (authorized(), 0, Template.PAYMENT_DECLINED + 1, "payment_declined"),
     ],
 )

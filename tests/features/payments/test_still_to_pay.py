@@ -1,0 +1,210 @@
+"""An order can wait for a transfer, and customers and staff learn what is still to pay. Orders cost EUR 43.90."""
+
+import json
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.api.order_response import build_order
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.submission import parse_order
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process import Policy
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.entrypoints.web.dashboard.display_text import payment_badge
+from tests.kit.emails import mail_server_of, text_of
+from tests.kit.orders import order_document
+from tests.kit.shop.shop import Shop
+
+CUPS = {"sku": "cup", "quantity": 3, "amount": 1000}
+POT = {"sku": "pot", "quantity": 1, "amount": 3000}
+INVOICE = {"settled": [{"by": "Invoice", "amount": 4390, "paid_later": True}]}
+TRANSFER = {**INVOICE, "wait_for_payment": True}
+CASH = {"settled": [{"by": "Cash on delivery", "amount": 4390}], "cash_on_delivery": 4390}
+
+
+@pytest.fixture
+def shop():
+    with closing(Shop.with_backups(Policy(sender="person", letters=("placed",)))) as shop:
+        shop.fill(cup=9, pot=1)
+        yield shop
+
+
+@pytest.fixture
+def inbox(shop):
+    with mail_server_of(shop) as server:
+        yield server.messages
+
+
+def place(shop, terms, lines=(CUPS, POT), **fields):
+    shop.order(*lines, email="customer@example.com", payment=None, **terms, **fields)
+
+
+def pay(shop, amount=4390):
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=amount))
+
+
+def events(shop):
+    return sorted(shop.store.read_orders(["o1"]), key=lambda recorded: recorded.position)
+
+
+def money(shop):
+    return build_order(events(shop), lambda *_: "").balance
+
+
+def email(inbox, subject):
+    return [text_of(message) for message in inbox if subject in message["Subject"]][-1]
+
+
+def test_a_waiting_order_keeps_its_stock_and_ships_after_the_whole_payment(shop, inbox):
+    place(shop, TRANSFER)
+    assert "Amount due: €43.90" in email(inbox, "Please pay")
+    assert "Please pay by" in email(inbox, "Please pay")
+    [item] = order_items(shop.view("o1"))
+    assert "pays in advance, and EUR 43.90 is due" in item.problem
+    shop.submit("o2")
+    assert shop.backorders("o2") == {2: 1}
+    pay(shop, 4000)
+    assert not shop.view("o1").fulfillments[1].picking
+    assert money(shop).awaited == 390
+    pay(shop, 390)
+    shop.ship()
+    assert shop.view("o1").order.closed == "delivered"
+    assert "to pay" not in email(inbox, "on its way")
+
+
+@pytest.mark.parametrize("paid", [0, 1000])
+def test_the_deadline_frees_the_stock_and_only_a_recorded_payment_is_owed(shop, inbox, paid):
+    place(shop, TRANSFER)
+    shop.submit("o2")
+    if paid:
+        pay(shop, paid)
+    shop.advance(days=3, minutes=1)
+    assert shop.view("o1").order.closed == "cancelled"
+    assert not shop.backorders("o2")
+    assert (money(shop).awaited, money(shop).owed) == (0, paid)
+    assert bool(shop.items()) == bool(paid)
+    assert "payment in time" in email(inbox, "cancelled")
+
+
+@pytest.mark.parametrize("first", [CUPS, CUPS | {"digital": True}, CUPS | {"sku": "lid"}])
+def test_a_download_waits_for_the_transfer(shop, first):
+    place(shop, TRANSFER, (first, POT | {"digital": True}))
+    shop.fill(lid=3)
+    assert shop.holds() == ["AWAITING_PAYMENT"]
+    assert not shop.view("o1").handed_over()
+    pay(shop)
+    shop.ship()
+    assert shop.view("o1").order.closed == "delivered"
+
+
+def test_a_released_order_ships_and_still_awaits_the_money(shop):
+    place(shop, TRANSFER, (CUPS, POT | {"digital": True}))
+    shop.release()
+    shop.ship()
+    assert shop.view("o1").order.closed == "delivered"
+    assert money(shop).awaited == 4390
+
+
+def test_a_payment_token_does_not_end_the_wait(shop):
+    place(shop, TRANSFER)
+    with pytest.raises(CommandRefused, match="record"):
+        shop.do(c.ChangePaymentToken("o1", token="tok_other"))
+
+
+def test_a_partial_cancellation_lowers_the_amount_and_keeps_the_hold(shop, inbox):
+    place(shop, TRANSFER)
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    assert shop.holds() == ["AWAITING_PAYMENT"]
+    assert "€13.90 is still to pay" in email(inbox, "cancelled")
+    assert "refund" not in email(inbox, "cancelled")
+
+
+def test_a_preorder_asks_for_the_transfer_on_its_release_date(shop):
+    place(shop, TRANSFER, not_before=f"{shop.store.now().year + 1}-12-31")
+    assert not shop.holds()
+    shop.advance(seconds=(shop.view("o1").placed.not_before - shop.store.now()).total_seconds() + 1)
+    assert shop.holds() == ["AWAITING_PAYMENT"]
+
+
+def test_a_restore_that_lost_the_transfer_does_not_cancel_the_order(shop):
+    place(shop, TRANSFER)
+    backup = shop.back_up()
+    pay(shop)
+    shop.restore(backup)
+    assert "may have paid" in shop.recover()["o1"][1]
+    shop.advance(days=4)
+    assert not shop.view("o1").order.cancelled
+
+
+@pytest.mark.parametrize("terms", [INVOICE, CASH])
+def test_the_badge_shows_paid_only_after_the_money_has_arrived(shop, inbox, terms):
+    place(shop, terms)
+    assert "€43.90 is still to pay" in text_of(inbox[0])
+    assert payment_badge(fold_order(events(shop)))[0] == "awaiting payment"
+    shop.ship()
+    if terms is INVOICE:
+        assert fold_order(events(shop)).awaited == 4390
+        pay(shop)
+    assert payment_badge(fold_order(events(shop)))[0] == "paid"
+
+
+@pytest.mark.parametrize(
+    ("language", "words"), [("en", "Please pay €43.90"), ("de", "Sie 43,90"), ("fr", "régler 43,90")]
+)
+def test_the_shipping_email_asks_for_the_cash_even_for_a_gift(shop, inbox, language, words):
+    place(shop, CASH, language=language, gift_message="Enjoy")
+    shop.ship(outcome=None)
+    assert words in text_of(inbox[-1])
+
+
+def test_the_shipping_email_of_a_gift_omits_the_invoice(shop, inbox):
+    place(shop, INVOICE, gift_message="Enjoy")
+    shop.ship()
+    assert "€" not in email(inbox, "on its way")
+
+
+def test_goods_that_an_edit_adds_to_the_cash_are_not_called_paid(shop, inbox):
+    place(shop, CASH)
+    shop.do(
+        c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], paid_by="Cash on delivery", notify=True)
+    )
+    assert "€50.90 is still to pay" in text_of(inbox[-1])
+    assert "You paid" not in text_of(inbox[-1])
+    shop.ship(outcome=None)
+    assert "Please pay €50.90" in text_of(inbox[-1])
+
+
+def test_the_return_of_unpaid_goods_announces_no_refund(shop, inbox):
+    place(shop, INVOICE)
+    shop.ship()
+    shop.take_back("o1", {2: 1})
+    assert not [message for message in inbox if "refund" in message["Subject"].lower()]
+    assert fold_order(events(shop)).awaited == 1390
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_a_replacement_is_called_free_only_if_the_cash_was_collected(shop, inbox, is_refused):
+    shop.fill(pot=1)
+    place(shop, CASH)
+    shop.ship(outcome="returned" if is_refused else "delivered")
+    shop.do(c.ResolveParcel("o1", problem=None if is_refused else "damaged", resolution="replace", replacement_id="r1"))
+    shop.ship("r1", outcome=None)
+    assert ("free of charge" in email(inbox, "replacement")) is not is_refused
+    assert ("Please pay €43.90" in email(inbox, "replacement")) is is_refused
+    assert ("Please pay €43.90" in email(inbox, "r1")) is is_refused
+
+
+@pytest.mark.parametrize(
+    ("terms", "reason"),
+    [
+        (TRANSFER | {"settled": [{"by": "Transfer", "amount": 4390}]}, "needs a part"),
+        (TRANSFER | {"settled": [{"by": "Transfer", "amount": 1, "paid_later": True}]}, "cover the total"),
+        (TRANSFER | {"cash_on_delivery": 1}, "cannot be combined"),
+        (CASH | {"settled": [{"by": "A", "amount": 1, "paid_later": True}, {"by": "B", "amount": 4389}]}, "the parts"),
+    ],
+)
+def test_contradictory_payment_terms_are_refused(terms, reason):
+    with pytest.raises(CommandRefused, match=reason):
+        parse_order(json.dumps(order_document("o1", CUPS, POT, shipping=390, **terms)).encode())
