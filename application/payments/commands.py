@@ -213,7 +213,9 @@ class CollectPayment(OrderCommand):
         return unpaid_parcels.settle(view, settlement, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        if paid := change.find(orders.PaidElsewhere) or change.find(AwaitedPaymentReceived):
+        if received := change.find(AwaitedPaymentReceived):
+            return Effect(settled=received[0].amount)
+        if paid := change.find(orders.PaidElsewhere):
             return Effect(settled=paid[0].amount)
         accepted = change.find(orders.AssignmentExtended)  # cancelled goods that now count as a shipment
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
@@ -230,7 +232,7 @@ class CollectPayment(OrderCommand):
         recorded = self.effect(earlier).settled
         if recorded and self.amount not in {None, recorded.amount}:
             return False
-        if earlier.find(orders.PaidElsewhere) or earlier.find(AwaitedPaymentReceived):
+        if any(isinstance(event, orders.PaidElsewhere | AwaitedPaymentReceived) for _, event in earlier.events):
             return self.how is Collection.ELSEWHERE
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value

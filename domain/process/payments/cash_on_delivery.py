@@ -166,6 +166,10 @@ def _may_have_moved_advance_payment(view: OrderView) -> bool:
     """Return whether an edit may have changed the share of a parcel that had already collected its amount."""
     if view.placed.cash_on_delivery >= view.placed.total.amount:
         return False
-    departures = [parcel.left_at for parcel in view.fulfillments.values() if parcel.left_at and parcel.warehouse()]
-    edits = [edit.applied_at for edit in view.order.edits if edit.applied_at]
-    return bool(departures and edits) and min(departures) <= max(edits)
+    parcels = [parcel for _, parcel in sorted(view.fulfillments.items()) if parcel.warehouse()]
+    departures = [parcel.left_at for parcel in parcels if parcel.left_at]
+    edits = view.order.edits
+    if all(parcel.left_at for parcel in parcels[: len(departures)]):  # added cash then changes only later parcels
+        edits = tuple(edit for edit in edits if not edit.request.paid_later)
+    times = [edit.applied_at for edit in edits if edit.applied_at]
+    return bool(departures and times) and min(departures) <= max(times)

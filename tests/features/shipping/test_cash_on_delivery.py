@@ -431,6 +431,14 @@ def test_added_goods_are_collected_with_the_rest(shop, paid_by):
     assert (balance(shop.view("o1")).paid, money_owed(shop.view("o1"))) == (0, [])
 
 
+def test_goods_that_are_added_after_the_first_shipment_are_collected_by_a_later_parcel(shop):
+    split_order(shop, gift_card=700)
+    shop.fill("south", cup=1)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)]))
+    assert sum(to_collect(shop).values()) == 3400
+
+
 def test_an_item_that_a_delivered_parcel_lacked_is_reshipped_for_free(shop):
     shop.fill(cup=6, pot=2)
     order(shop)
