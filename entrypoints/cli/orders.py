@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from msgspec import structs
+from msgspec import structs, to_builtins
 
 from orderwright.application.queries.display_formatting import counted, format_money
 from orderwright.domain.id_encoding import decode_id
@@ -256,7 +256,7 @@ def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
         "paid_at_checkout": order.paid_at_checkout,
         "balance": asdict(public_balance(order.balance)),
         "unpaid": order.unpaid,
-        "settled": [structs.asdict(part) for part in order.view.placed.settled],
+        "settled": [to_builtins(part) for part in order.view.placed.settled],
         "edits": [asdict(edit) for edit in edit_summaries(order.view)],
         "revision": revision(order.view),
         "attention": [item_row(item) for item in order.attention],
