@@ -58,6 +58,12 @@ def invoice_in_question(view: OrderView) -> int:
     return payments.invoiced - answered if outside_account(view).unconfirmed > answered else 0
 
 
+def is_confirmed_invoice(view: OrderView) -> bool:
+    """Return whether the order or staff have said that the invoice is open. An unpaid import alone does not."""
+    is_answered = view.process.receipts or any(key.startswith(_INVOICE_KEY) for key in view.process.dismissed)
+    return bool(is_answered) or any(part.paid_later for part in view.placed.settled)
+
+
 def question_items(view: OrderView) -> Iterator[Item]:
     """Ask whether promised money has arrived, if the shop would then owe some of it."""
     if not (view.placed.settled and most_receivable(view)):

@@ -88,7 +88,8 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
     if is_cash_open and not shop.last_read:
         return (
             "The order is cash on delivery. If a parcel or its replacement was refused or lost, first update its delivery "
-            "status and resolve it. Repay what is still listed, then record it as settled."
+            "status and resolve it. Wait until any replacement has collected its cash. Repay what is still listed, "
+            "then record it as settled."
         )
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."

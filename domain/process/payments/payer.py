@@ -41,7 +41,7 @@ class OutsidePayments(Struct, frozen=True, kw_only=True):
     uncollectible: int = 0  # what lost and refused parcels were to collect, unless an approved refund includes it
     is_reported: bool = False  # the payer reports its payments, so staff record none
     is_due: bool = False  # the payer reports that it has yet to collect anything
-    dropped: int = 0  # the debts that a connector settled without a refund; they are not in `received`
+    dropped: int = 0  # the debts that a connector cancelled after a refund in the shop; they are not in `received`
 
     def at_price(self, price: int) -> "OutsidePayments":
         """Count a dropped debt as received and repaid if earlier refunds, which exceed the price, had paid it."""
@@ -166,9 +166,15 @@ def _reported_by_shop(view: OrderView, read: ShopOrderRead) -> OutsidePayments:
         received=view.placed.settled_elsewhere() - never_paid,
         returned=returned,
         unexplained=returned - repaid,
-        dropped=never_paid,
+        dropped=max(0, never_paid - max(_dropped_before_refunds(view), read.unrefundable)),
         is_reported=True,
     )
+
+
+def _dropped_before_refunds(view: OrderView) -> int:
+    shop = view.process.shop
+    by_connector = [event for event in view.process.repayments if shop.is_connector(event.by)]
+    return sum(event.amount.amount for event in by_connector if all(event.at < refund.at for refund in shop.refunds))
 
 
 # --- a carrier ---

@@ -112,3 +112,12 @@ def test_added_goods_join_only_an_open_invoice(shop):
     assert pay(shop).effect.settled.amount == TOTAL + 400
     with pytest.raises(CommandRefused, match="more than the customer has approved"):
         shop.do(edit)
+
+
+def test_the_refund_of_an_unpaid_import_changes_the_sales_only_once_staff_answer(shop):
+    invoice(shop, by="Shop (unpaid at import)")
+    shop.ship(outcome="delivered")
+    take_back(shop, {2: 1})
+    assert [row.total * 100 for row in sales_rows(shop.store, ALL_DAYS)] == [TOTAL]
+    answer(shop, has_paid=False)
+    assert [row.total * 100 for row in sales_rows(shop.store, ALL_DAYS)] == [TOTAL, -3000]

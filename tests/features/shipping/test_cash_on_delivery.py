@@ -456,7 +456,7 @@ def test_a_partial_reshipment_collects_only_its_own_goods_and_the_shipping(shop,
     for command in [reship, c.ResolveParcel("o1", lines={2: 1}, resolution="refund")][::step]:
         shop.do(command)
     assert to_collect(shop, "again") == {1: awaited(shop, "again")} == {1: 300 + SHIPPING}
-    assert (sales(shop)[0], money_owed(shop.view("o1"))) == (1000 + SHIPPING, [])
+    assert (sales(shop)[:3], money_owed(shop.view("o1"))) == ([1000 + SHIPPING, 1000, SHIPPING], [])
 
 
 def test_a_refunded_parcel_that_arrives_and_collects_its_cash_is_an_ordinary_sale(shop):

@@ -545,7 +545,7 @@ def test_a_stored_full_refund_owes_only_what_the_shop_has_not_refunded(connect_i
     shop.fake.refund(order, amount=499)
     shop.settle()
     view = shop.view(order)
-    stored = {"note": "", "at": shop.start}
+    stored = {"note": "", "at": view.process.shop.refunds[0].at}
     total = view.placed.total
     events = [OutsideRefundApproved(amount=total, refund=0, units=(), shipping=0, reason="other", by="staff", **stored)]
     if has_dropped_excess:
