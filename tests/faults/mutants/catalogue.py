@@ -108,7 +108,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     _mutant(
         *("M11", "attempts are counted in memory", "carrier_down", "K21 K23"),
-        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=2),
+        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=3),
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
         Edit(
             JOB_QUEUE,
@@ -159,11 +159,12 @@ MUTANTS: tuple[Mutant, ...] = (
             " AND r.due_at <= clock_timestamp()",
             "    WHERE r.state = 'ready' AND r.wake_at <= to_timestamp(%(now)s) + %(ahead)s"
             " AND r.due_at <= to_timestamp(%(now)s)",
+            times=2,
         ),
         Edit(
             JOB_QUEUE,
-            'self._claim("claim_due", arguments)',
-            'self._claim("claim_due", {"now": __import__("time").time(), **arguments})',
+            "fetch_all(connection, _SQL[name], arguments)",
+            'fetch_all(connection, _SQL[name], {"now": __import__("time").time(), **arguments})',
         ),
     ),
     _mutant(

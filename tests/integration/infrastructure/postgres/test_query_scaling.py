@@ -95,6 +95,7 @@ def claim_due(_: int) -> tuple[str, Mapping[str, Any]]:
         "only": None,
         "excluded": [],
         "holder": HOLDER.id,
+        "untried": False,
         "ahead": timedelta(0),
     }
 
