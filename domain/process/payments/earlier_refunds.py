@@ -145,13 +145,12 @@ def about_waiting_refund(view: OrderView, number: int) -> OpenQuestion | None:
     jobs = waiting_jobs(view, number)
     if not jobs or any(reason_to_confirm(view, job) for job in jobs) or refund.currency() != view.placed.total.currency:
         return None
-    if not refund.may_repeat:
-        later = [each for each in view.payment.external_refunds.values() if number in each.unsent and not each.failed]
-        question = Question(amount=min(sum(each.amount.amount for each in later), refunded_at_provider(view)))
-    elif refund.automatic:
-        question = Question(amount=refund.may_repeat)
+    later = [each for each in view.payment.external_refunds.values() if number in each.unsent and not each.failed]
+    at_provider = min(sum(each.amount.amount for each in later), refunded_at_provider(view))
+    if refund.may_repeat and not refund.automatic:
+        question = Question(amount=at_provider, for_cancelled=sum(_for_cancelled_goods(view)) or refund.may_repeat)
     else:
-        question = Question(for_cancelled=sum(_for_cancelled_goods(view)) or refund.may_repeat)
+        question = Question(amount=at_provider + refund.may_repeat)
     due = refund.amount_in("owed", "refused", "bounced")
     return OpenQuestion(key=f"refund-{number}", question=question, due=due, number=number)
 

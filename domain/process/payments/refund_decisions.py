@@ -13,6 +13,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import earlier_refunds
 from orderwright.domain.process.payments.approved_refunds import (
     ApprovedRefund,
+    deductions,
     next_number,
     refunds_by_number,
     unpaid_outside,
@@ -42,6 +43,9 @@ def withdraw(view: OrderView, number: int, *, by: str, note: Note, now: datetime
     is_only_a_deduction = refund is not None and refund.is_fully_deducted and not gateway
     if unpaid:
         _refuse_if_shop_may_pay(view)
+    is_by_amount = refund is not None and not (refund.units or refund.shipping)
+    if is_by_amount and deductions(view).own and unpaid > earlier_refunds.refunded_by_amount(view):
+        raise CommandRefused(f"a later refund has deducted refund {number}, so the customer is owed it", field="number")
     if unpaid or is_only_a_deduction:
         withdrawn = OutsideRefundWithdrawn(number=number, amount=view.money(unpaid), by=by, note=note, at=now)
         changes += on_process(view, withdrawn)

@@ -24,7 +24,7 @@ def flaky_refunds(harness: Harness) -> Expect:
     harness.wait_until(lambda: harness.count("OrderClosed") == len(orders))
     for order_id in orders:
         harness.refund(order_id, "--amount", "1.50")
-        harness.refund(order_id, "--line", "1:1")
+        harness.refund(order_id, "--line", "1:1", "--earlier-refunds", "ignore")
     harness.refund(orders[0], "--all")
     harness.refund(orders[0], "--amount", "0.01")  # nothing is left
     harness.wait_until(lambda: harness.count("Refunded") >= 2 * len(orders) + 1)

@@ -211,7 +211,7 @@ def test_refunds_returns_and_the_report_span_both_payments(open_shop):
     shop.ship()
     assert shop.take_back("o1", {3: 1}).refunded.amount == 700
     assert shop.do(c.RefundOrder("o1", amount=200)).effect.refunded.amount == 200
-    assert shop.do(c.RefundOrder("o1", lines={2: 1})).effect.refunded.amount == 3000
+    assert shop.do(c.RefundOrder("o1", lines={2: 1}, earlier_refunds="ignore")).effect.refunded.amount == 3000
     assert finish(shop) == [TOTAL - 3200, 0]
     assert (
         sum(row.net for row in payment_rows(shop.store, Period(date(2000, 1, 1), date(2100, 1, 1), UTC))) * 100

@@ -247,12 +247,10 @@ def test_a_saved_card_that_is_declined_holds_the_order_at_once(stripe_shop):
     assert list(stripe_shop.view("o1").order.holds) == ["AWAITING_PAYMENT"]
 
 
-def test_a_payment_made_elsewhere_is_refunded_by_line_and_not_by_amount(shop):
+def test_a_payment_made_elsewhere_is_refunded_outside_the_gateway(shop):
     declined_at_once(shop)
     shop.do(PAID)
     shop.ship()
-    with pytest.raises(CommandRefused):
-        shop.do(c.RefundOrder("o1", amount=500))
     shop.do(c.RefundOrder("o1", lines={2: 1}))
     [item] = order_items(shop.view("o1"))
     assert "EUR 30.00 is owed to the customer (paid elsewhere)" in item.problem

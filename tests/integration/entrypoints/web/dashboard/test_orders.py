@@ -238,7 +238,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
         admin.submit("/order/o1", "/refund/", scope="amount", amount_major="5.00")
     )
     assert "Refund requested" in admin.follow(
-        admin.submit("/order/o1", "/refund/", **{"scope": "lines", "line-1": "1"})
+        admin.submit("/order/o1", "/refund/", earlier_refunds="ignore", **{"scope": "lines", "line-1": "1"})
     )
     assert "€5.00" in admin.page("/order/o1").text
 
