@@ -34,9 +34,10 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, OutsideRefundApproved, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.earlier_refunds import undeducted_refunds
 from orderwright.domain.process.payments.money_owed import is_left_to_connector
 from orderwright.domain.process.shipping.goods_checks import removal_times
-from orderwright.domain.process.shops.changes import rounding_tolerance, undeducted_refunds
+from orderwright.domain.process.shops.changes import rounding_tolerance
 from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
 from orderwright.domain.text import join
 

@@ -21,9 +21,10 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import after
 from orderwright.domain.process.core.shop_connection import ShopLine
 from orderwright.domain.process.payments.balance import outside_account
+from orderwright.domain.process.payments.earlier_refunds import undeducted_refunds
 from orderwright.domain.process.payments.refunds import refunded_units
 from orderwright.domain.process.returns import eligibility, refund_coverage
-from orderwright.domain.process.shops.changes import rounding_tolerance, undeducted_refunds
+from orderwright.domain.process.shops.changes import rounding_tolerance
 from orderwright.domain.returns import Resolution, Return, ReturnRefundedInShop, ReturnRestockedInShop, ReturnStatus
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import by_line

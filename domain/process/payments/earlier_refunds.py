@@ -242,6 +242,11 @@ def refunded_in_shop(view: OrderView) -> ShopChange | None:
     return None
 
 
+def undeducted_refunds(view: OrderView) -> int:
+    """Return the connected shop's refunds that have neither repaid a debt nor been deducted."""
+    return max(0, view.process.shop.unexplained_refunds() - deductions(view).own)
+
+
 def refunded_by_amount(view: OrderView) -> int:
     """Return what staff or a connected shop refunded without naming goods, and nothing has deducted."""
     gateway = gateway_account(view)

@@ -12,6 +12,7 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.events import MoneyOwedSettled
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.earlier_refunds import undeducted_refunds
 from orderwright.domain.process.payments.refund_limits import refundable_for_shipped
 from orderwright.domain.process.payments.refunds import price
 from orderwright.domain.process.returns import order_charges
@@ -19,7 +20,7 @@ from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.returns.refund_coverage import goods_value
 from orderwright.domain.process.returns.replacement import paid_quantities
 from orderwright.domain.process.returns.settlement import Terms, settle
-from orderwright.domain.process.shops.changes import rounding_tolerance, undeducted_refunds
+from orderwright.domain.process.shops.changes import rounding_tolerance
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnRefundedInShop, ReturnStatus
 from orderwright.domain.streams import process_stream
 

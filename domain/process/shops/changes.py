@@ -8,7 +8,6 @@ from orderwright.domain.process.core.attention_item import Action, ActionName
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopEdit
-from orderwright.domain.process.payments.approved_refunds import deductions
 from orderwright.domain.text import Text, Wording
 from orderwright.domain.values import Units, subtract_units
 
@@ -77,11 +76,6 @@ def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
 def rounding_tolerance(view: OrderView) -> int:
     """Return by how much two amounts for the same goods can differ, because the shop rounds each line differently."""
     return len(view.placed.lines)
-
-
-def undeducted_refunds(view: OrderView) -> int:
-    """Return the connected shop's refunds that have neither repaid a debt nor been deducted by a return."""
-    return max(0, view.process.shop.unexplained_refunds() - deductions(view).own)
 
 
 def link_to_shop(view: OrderView) -> tuple[str, tuple[Action, ...]]:
