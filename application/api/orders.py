@@ -5,7 +5,7 @@ List operations find the matching order IDs in a read model, then load each orde
 
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import datetime
 from functools import cache
 from typing import Annotated
@@ -83,7 +83,10 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
         placed_from=placed_from,
         placed_before=placed_before,
     )
-    paginator = Paginator(limit, "orders", criteria)
+    filters = asdict(criteria)
+    if not awaits_payment:  # cursors of releases without this filter stay valid
+        del filters["awaits_payment"]
+    paginator = Paginator(limit, "orders", filters)
     before = paginator.start(cursor, Number)
     return paginator.page(
         context.backend.models.on_primary().page(criteria, limit=limit + 1, before=before),
