@@ -6,8 +6,8 @@ import sys
 
 import structlog
 
-from tests.kit.payments.histories import generate, shrink, violation
-from tests.kit.payments.scenario import run
+from tests.kit.payments import accounts, scenario
+from tests.kit.payments.histories import generate, generate_account, shrink, violation
 
 MAX_SHRUNK = 20
 """Reducing a history takes seconds, so the search prints later failures in full."""
@@ -18,19 +18,25 @@ parser.add_argument("--seed", type=int, default=0, help="the first seed")
 parser.add_argument("--count", type=int, default=1000, help="the number of seeds")
 parser.add_argument("--edits", action="store_true", help="add order edits to the histories")
 parser.add_argument("--clerk", action="store_true", help="add a clerk who follows the needs-attention list")
+parser.add_argument("--accounts", action="store_true", help="use the model with cash on delivery and invoices")
 arguments = parser.parse_args()
 structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+run = accounts.run if arguments.accounts else scenario.run
 
 if arguments.history:
     run(arguments.history, print)
 else:
     failed = 0
     for seed in range(arguments.seed, arguments.seed + arguments.count):
-        if violation(history := generate(seed, edits=arguments.edits, clerk=arguments.clerk)):
+        if arguments.accounts:
+            history = generate_account(seed)
+        else:
+            history = generate(seed, edits=arguments.edits, clerk=arguments.clerk)
+        if violation(history, run):
             failed += 1
             if failed <= MAX_SHRUNK:
-                history = shrink(history)
-            print(f"seed {seed}: {violation(history)}\n    {history}")
+                history = shrink(history, run)
+            print(f"seed {seed}: {violation(history, run)}\n    {history}")
             sys.stdout.flush()
     print(f"{arguments.count - failed} seeds passed, {failed} failed")
     sys.exit(1 if failed else 0)

@@ -108,6 +108,13 @@ REGRESSIONS = {
         "automatic: lag submit; prevent listed; edit add manual too_much; lag new_payment manual; race 2 capture; "
         "race 5 release"
     ),
+    "the advised refund of a lost parcel deducts a dispute and two earlier refunds": (
+        "automatic clerk: lag prevent unlisted 800; submit; edit upgrade stored session unpaid too_much; lag release; "
+        "lag refund 200; edit remove stored session; ship; lose; stripe_refund"
+    ),
+    "the advised refund of a lost parcel is rounded, and both accounts pay it": (
+        "elsewhere steps clerk: lag submit; edit add stored session; ship; lose"
+    ),
 }
 
 

@@ -20,19 +20,39 @@ def _total(rows: list[Row]) -> int:
     return sum(row["amount"]["amount"] for row in rows)
 
 
-def _paid(model: OrderModel, events: list[Event]) -> int:
+def paid_for_gateway_share(model: OrderModel, events: list[Event]) -> int:
+    """Return all captures, and what staff have collected in place of one."""
     prepayments = {row["taken"]: row for row in _own(events, "Authorized") if row.get("taken")}
     charges = [row for row in _own(events, "Captured") if row["reference"] not in prepayments]
     paid = _total([*prepayments.values(), *charges, *_own(events, "CapturedExternally")])
     paid += _total([row for row in _own(events, "ParcelSettled") if row["how"] == "elsewhere"])
+    return paid + sum(model.surcharges.values())
+
+
+def _paid(model: OrderModel, events: list[Event]) -> int:
+    paid = paid_for_gateway_share(model, events)
     reads = _own(events, "ShopOrderRead")
     if not (reads and reads[-1].get("is_unpaid")):
         # A debt that the connector settled without a refund was never paid.
         by_connector = [row for row in _own(events, "MoneyOwedSettled") if row["by"].startswith("shop:")]
         never_paid = max(0, _total(by_connector) - reads[-1].get("explained", 0)) if reads else 0
-        never_paid += 0 if reads else _uncollected(model, events) + _undelivered(model, events)
+        if not reads:
+            never_paid = _uncollected(model, events) + _undelivered(model, events) + _not_invoiced(model, events)
         paid += max(0, sum(part["amount"] for part in model.placed.get("settled", [])) - never_paid)
-    return paid + sum(model.surcharges.values())
+    return paid
+
+
+def _not_invoiced(model: OrderModel, events: list[Event]) -> int:
+    """Return the part of an invoice that is neither received nor awaited, because the price has fallen."""
+    parts = model.placed.get("settled", [])
+    promised = [part for part in parts if part.get("paid_later") or part["by"].endswith(" (unpaid at import)")]
+    if not promised or model.placed.get("cash_on_delivery"):
+        return 0
+    unpaid = sum(part["amount"] for part in promised) - _total(_own(events, "AwaitedPaymentReceived"))
+    unused = max(0, sum(part["amount"] for part in parts) - model.gross_price(model.ordered - model.cancelled))
+    granted = _total(_own(events, "OutsideRefundApproved")) - _total(_own(events, "OutsideRefundWithdrawn"))
+    repaid = _total([row for row in _own(events, "MoneyOwedSettled") if row["debt"] == "outside"])
+    return int(max(0, min(unpaid, unused + granted - repaid)))
 
 
 def _uncollected(model: OrderModel, events: list[Event]) -> int:
@@ -43,7 +63,8 @@ def _uncollected(model: OrderModel, events: list[Event]) -> int:
     physical = {parcel.fulfillment_id for parcel in model.parcels.values() if parcel.warehouse}
     departures = [event.position for event in events if event.type == "HandedOver" and event.subject in physical]
     later = [event for event in events if departures and event.position > min(departures)]
-    paid_late = sum(row["settled"]["amount"] for row in _own(later, "OrderEdited") if "settled" in row)
+    for_edits = [row["settled"] for row in _own(later, "OrderEdited") if "settled" in row]
+    paid_late = sum(part["amount"] for part in for_edits if not part.get("paid_later"))
     paid_late += _total(_own(events, "PaidElsewhere"))
     price = max(0, model.gross_price(model.ordered - model.cancelled) - _total(_own(events, "ParcelSettled")))
     unused = int(sum(part["amount"] for part in model.placed.get("settled", [])) - price - paid_late)
@@ -69,7 +90,12 @@ def _undelivered(model: OrderModel, events: list[Event]) -> int:
         elif parcel.state in {"lost", "returned"}:
             undelivered += due
     refunds = [row for row in _own(events, "ReturnCredited") if row["order_id"] != model.order_id]
-    return undelivered + min(of_reshipped, sum(_withheld(model, row) for row in refunds))
+    by_replacement = Counter[str]()
+    for row in refunds:
+        by_replacement[row["order_id"]] += _withheld(model, row)
+    for row in _own(events, "ReplacementUnpaid"):
+        by_replacement[row["order_id"]] = row["amount"]["amount"]
+    return undelivered + min(of_reshipped, by_replacement.total())
 
 
 def _withheld(model: OrderModel, credit: Row) -> int:

@@ -101,7 +101,8 @@ class OrderModel:
     void_failed: bool = False
     refunds: dict[tuple[int, str], RefundShare] = field(default_factory=dict)
     refunding: str = ""
-    refunded_externally: int = 0
+    # The amount of each refund at the provider and the shares that were unsent at its time, by reference
+    external_refunds: dict[str, tuple[int, list[tuple[int, str]]]] = field(default_factory=dict)
     address_changed: bool = False
     unknown: bool = False
     declined: bool = False
@@ -125,8 +126,16 @@ class OrderModel:
     @property
     def refunded(self) -> int:
         """The amount refunded to the customer, through the gateway or by other means."""
-        paid = [share.amount for share in self.refunds.values() if share.state in ("refunded", "elsewhere")]
-        return sum(paid) + self.refunded_externally
+        paid = sum(share.amount for share in self.refunds.values() if share.state == "refunded")
+        settled = Counter({key: share.amount for key, share in self.refunds.items() if share.state == "elsewhere"})
+        for amount, unsent in self.external_refunds.values():
+            paid += amount
+            rest = amount
+            for key in unsent:  # staff have settled such a share because the refund at the provider had paid it
+                covered = min(rest, settled[key])
+                settled[key] -= covered
+                rest -= covered
+        return paid + settled.total()
 
     def active_parcels(self) -> list[Parcel]:
         """Return the parcels that were not cancelled."""
@@ -269,6 +278,8 @@ def _edited(model: OrderModel, event: Event) -> None:
     data, placed = event.data, model.placed
     settled = [*placed.get("settled", []), *([data["settled"]] if "settled" in data else [])]
     model.placed = {**placed, "lines": placed["lines"] + data["lines"], "total": data["total"], "settled": settled}
+    if placed.get("cash_on_delivery") and data.get("settled", {}).get("paid_later"):
+        model.placed["cash_on_delivery"] += data["settled"]["amount"]
     model.placed["bundles"] = placed.get("bundles", []) + data.get("bundles", [])
     model.cancelled += by_line(data["units"])
     model.edited_out += by_line(data["units"])
@@ -440,11 +451,12 @@ def _captured_externally(model: OrderModel, event: Event) -> None:
 
 
 def _refunded_externally(model: OrderModel, event: Event) -> None:
-    model.refunded_externally += event.data["amount"]["amount"]
+    unsent = [key for key, share in model.refunds.items() if share.state in ("owed", "refused", "bounced")]
+    model.external_refunds[event.data["reference"]] = event.data["amount"]["amount"], unsent
 
 
 def _external_refund_failed(model: OrderModel, event: Event) -> None:
-    model.refunded_externally -= event.data["amount"]["amount"]
+    model.external_refunds.pop(event.data["reference"], None)
 
 
 def _capture_failed(model: OrderModel, event: Event) -> None:

@@ -1,8 +1,12 @@
-"""Refund invariant (K40): every refund was approved, is covered by a capture, and is paid once."""
+"""Refund invariant (K40): every refund was approved, is covered by a capture, and is paid once.
+
+Staff also never repay more than the shop can have received. Promised money does not count.
+"""
 
 from collections import Counter
 
-from tests.kit.checker.evidence import Evidence, Row
+from tests.kit.checker.evidence import Event, Evidence, Row
+from tests.kit.checker.payment_status import paid_for_gateway_share
 from tests.kit.checker.reference_model import OrderModel, fold
 from tests.kit.checker.restores import confirmed_refunds, is_among, lost_calls
 from tests.kit.checker.verdict import Findings
@@ -16,6 +20,7 @@ def refunds_are_exact(evidence: Evidence) -> Findings:
             model.apply(event)
             if event.type == "RefundPromised":
                 yield from ((order_id, f"{problem} at {event.position}") for problem in _excess_refunds(model))
+        yield from ((order_id, problem) for problem in _excess_repayments(model, events))
     yield from _compare_with_ledger(evidence)
     yield from _unpaid_refunds(evidence)
 
@@ -30,6 +35,23 @@ def _excess_refunds(model: OrderModel) -> list[str]:
         for parcel, amount in approved.items()
         if amount > captured.get(parcel, 0)
     ]
+
+
+def _excess_repayments(model: OrderModel, events: list[Event]) -> list[str]:
+    """Report repayments outside the gateway that, with the gateway's refunds, exceed all that can have arrived."""
+    debts = [event.data for event in events if event.type == "MoneyOwedSettled"]
+    repaid = sum(debt["amount"]["amount"] for debt in debts if debt["debt"] == "outside")
+    if not repaid or any(event.type in {"ShopOrderRead", "ShopChangeDetected"} for event in events):
+        return []  # a shop reports its own payments
+    parts = model.placed.get("settled", [])
+    cash = model.placed.get("cash_on_delivery", 0)
+    promised = max(cash, sum(part["amount"] for part in parts if part.get("paid_later")))
+    received = sum(part["amount"] for part in parts) - promised + paid_for_gateway_share(model, events)
+    received += sum(event.data["amount"]["amount"] for event in events if event.type == "AwaitedPaymentReceived")
+    if any(event.type in {"HandedOver", "SentAnyway"} for event in events):
+        received += cash
+    returned = repaid + sum(share.amount for share in model.refunds.values() if share.state == "refunded")
+    return [f"{returned} went back, but at most {received} was received"] if returned > received else []
 
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:

@@ -4,10 +4,12 @@
 - unbilled: goods that left unplanned are not both charged and taken back, and their return compensates nothing.
 - compensated: no unit gets more than one refund or replacement, across an order and all its replacements.
 - replacement: each exchange or reshipment has one linked order with the same quantities, and costs nothing.
-- amount: each refund is the price less its deductions, and is approved on the order that was paid.
+- amount: each refund is the price less its deductions, and is approved on the order that was paid. The claims for goods
+  that did not arrive can also omit the order's cash on delivery, once.
 - restocked: the stock receives exactly the restocked units.
 """
 
+import itertools
 from collections import Counter, defaultdict
 
 from tests.kit.checker.bundles import in_lines_of
@@ -69,14 +71,10 @@ def _quantities(order_id: str, events: list[Event]) -> Findings:  # noqa: C901, 
 
 
 def _compensation(evidence: Evidence, order_id: str, replacements: list[str]) -> Findings:
-    model, compensated = fold(order_id, evidence.orders[order_id]), Counter[int]()
-    kept = {number for (number, _), share in model.refunds.items() if share.state != "withdrawn"}
+    model = fold(order_id, evidence.orders[order_id])
+    compensated = _refunded_units(model, evidence.orders[order_id])
     for event in evidence.orders[order_id]:
-        if (
-            (event.type == "RefundPromised" and event.data["number"] in kept)
-            or (event.type == "OutsideRefundApproved" and event.data["refund"] not in kept)
-            or (event.type == "ReturnCredited" and not event.data["amount"]["amount"])
-        ):
+        if event.type == "ReturnCredited" and not event.data["amount"]["amount"]:
             compensated += by_line(event.data.get("units", []))
     for other in replacements:
         settlements = [e.data for e in evidence.orders[other] if e.type == "ReturnSettled"]
@@ -87,6 +85,28 @@ def _compensation(evidence: Evidence, order_id: str, replacements: list[str]) ->
         compensated += Counter({line: quantity for line, quantity in sent.items() if line not in unpriced})
     if excess := compensated - model.shipped():
         yield order_id, f"compensated: {dict(excess)} more than shipped"
+
+
+def _refunded_units(model: OrderModel, events: list[Event]) -> Counter[int]:
+    """Return the units of the refunds that are not wholly withdrawn. Those without a gateway part use the free numbers."""
+    units = {e.data["number"]: e.data.get("units", []) for e in events if e.type == "RefundPromised"}
+    kept = {number for (number, _), share in model.refunds.items() if share.state != "withdrawn"}
+    for decision in (event.data for event in events if event.type == "EarlierRefundsDecided"):
+        if decision["units"] or decision["shipping"]:  # the deduction left nothing to pay
+            units[decision["number"]] = decision["units"]
+            kept.add(decision["number"])
+        elif decision["successor"]:
+            units[decision["number"]] = []
+    free_numbers = (number for number in itertools.count(1) if number not in units)
+    outside = Counter[int]()
+    for event in events:
+        if event.type == "OutsideRefundApproved":
+            number = event.data["refund"] or next(free_numbers)
+            units.setdefault(number, event.data["units"])
+            outside[number] += event.data["amount"]["amount"]
+        elif event.type == "OutsideRefundWithdrawn":
+            outside[event.data["number"]] -= event.data["amount"]["amount"]
+    return by_line(item for number in kept.union(+outside) for item in units[number])
 
 
 def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
@@ -107,6 +127,9 @@ def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
 
 def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
     credited = {(e.data["order_id"], e.data["number"]): e for e in evidence.of_type("ReturnCredited")}
+    claims = evidence.of_type("ClaimOpened")
+    undelivered = {(e.subject, e.data["number"]) for e in claims if e.data["problem"] != "damaged"}
+    withheld = Counter[str]()
     approved = Counter[str]()
     for event in evidence.of_type("RefundPromised", "OutsideRefundApproved"):
         approved[event.meta["command_id"]] += sum(
@@ -134,6 +157,10 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
             - credit.data["deducted_external"]
         )
         actual, rounding = approved[credit.meta["command_id"]], len(units) + placed.get("amount_step", 1)
+        if (event.subject, event.data["number"]) in undelivered:
+            cash = max(0, min(due - actual, placed.get("cash_on_delivery", 0) - withheld[paid]))
+            withheld[paid] += cash
+            due -= cash
         if actual != event.data["refunded"]["amount"] or abs(actual - due) >= rounding:
             yield event.subject, f"amount: {actual} approved for return {event.data['number']}, which is worth {due}"
     yield from ((order_id, f"amount: return {number} is credited but not refunded") for order_id, number in credited)

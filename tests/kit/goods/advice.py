@@ -50,7 +50,9 @@ class Desk(Facts):
             purchase.is_shipping_refunded = True
         if isinstance(command, c.ResolveParcel):
             model.box_of(command.order_id, command.parcel).replacement = result.effect.replacement_id
-        if isinstance(command, c.CollectPayment) and result.effect.settled:
+        if isinstance(command, c.CollectPayment) and command.amount == purchase.unrecorded:
+            purchase.unrecorded = 0
+        elif isinstance(command, c.CollectPayment) and result.effect.settled:
             amount = result.effect.settled.amount
             purchase.approved += amount
             if command.how == "elsewhere":
@@ -59,7 +61,7 @@ class Desk(Facts):
                 purchase.written_off += amount
         return result
 
-    def is_true(self, action):
+    def is_true(self, action):  # noqa: PLR0911 - one case per condition
         match action.when:
             case Condition.PARCEL_LEFT:
                 box = self.model.box_of(action.order_id, action.parcel)
@@ -68,6 +70,8 @@ class Desk(Facts):
                 lines = [(units.line, units.quantity) for units in action.units]
                 lacking = self._lacking(action.order_id, action.parcel, lines)
                 return lacking == by_line(action.units) if action.name is ActionName.DISMISS else bool(lacking)
+            case Condition.PAID_ELSEWHERE:
+                return bool(action.amount) and action.amount.amount == self.model.purchases[action.order_id].unrecorded
             case Condition.UNRELATED_REFUND:
                 return True
             case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:

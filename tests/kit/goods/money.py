@@ -15,8 +15,9 @@ PAID_IN_ADVANCE = {"prepaid", "elsewhere"}
 
 def at_rest(model, purchase, view):
     """Money that the shop owes must be refunded or listed for a person, and only once."""
-    _note_lapsed_goodwill(model, purchase, view)
     items = order_items(view)
+    if purchase.unrecorded and any(item.key.startswith("invoice-") for item in items):
+        return  # the clerk's answer lists what is owed
     listed = sum(item.amount.amount for item in items if item.kind is Kind.MONEY_OWED)
     paid = _paid(model, purchase)
     returned = _returned(model, purchase)
@@ -25,14 +26,16 @@ def at_rest(model, purchase, view):
     state = f"{view.order_id} paid {paid} and got {returned} back, {listed} is listed, and its goods cost {price}"
     # Orderwright learns of a prepayment when it verifies it, and a pending edit may still use the money.
     is_settled = not purchase.pending and (purchase.way != "prepaid" or view.payment.authorized or view.order.closed)
-    if is_settled and excess > _rounding(purchase, view) + purchase.lapsed_goodwill:
+    if is_settled and excess > _rounding(purchase, view):
         yield f"owed: {state}"
+    if is_settled and listed > paid - returned:
+        yield f"holds: {state}"
     # Goods that shipped after their cancellation can use up a prepayment, and the order then waits for the rest.
     awaits_rest = HoldReason.AWAITING_PAYMENT in view.order.holds and any(
         p.accepted for p in view.fulfillments.values()
     )
     is_paid_in_full = purchase.way in PAID_IN_ADVANCE and not (view.has_unpaid_shipment() or awaits_rest)
-    if is_paid_in_full and -excess > _rounding(purchase, view) + _uncharged_shipping(purchase, view):
+    if is_paid_in_full and -excess > _rounding(purchase, view):
         yield f"refunded twice: {state}"
     recorded = balance(view)
     if is_settled and (recorded.paid, recorded.returned) != (paid, returned):
@@ -54,9 +57,7 @@ def at_the_end(model, purchase, view):
     """The customer must have paid exactly the price, and nothing may remain on hold on the card."""
     paid = _paid(model, purchase) + purchase.written_off - _returned(model, purchase)
     price = _price(purchase, view)
-    rounding = _rounding(purchase, view)
-    lowest = price - rounding - _uncharged_shipping(purchase, view)
-    if not lowest <= paid <= price + rounding + purchase.lapsed_goodwill:
+    if abs(paid - price) > _rounding(purchase, view):
         yield f"amount: the customer of {view.order_id} paid {paid} for goods that cost {price}"
     for_refused_edits = sum(edit.due for edit in purchase.edits if edit.is_cash and not edit.is_applied)
     if (paid_back := model.desk.clerk.paid_back[view.order_id] - purchase.repaid) != for_refused_edits:
@@ -68,23 +69,6 @@ def at_the_end(model, purchase, view):
 def refunded_units(purchase, view):
     """Return the quantities by line that staff have refunded, with or without a return or a claim."""
     return ordered(view, [*purchase.refunded, *(units for credit in view.returns.credits for units in credit.units)])
-
-
-def _note_lapsed_goodwill(model, purchase, view):
-    """Goodwill counts toward a cancellation that returns the whole payment at the gateway, or the shipping."""
-    captured = _paid(model, purchase) - purchase.paid_elsewhere
-    is_all_refunded = 0 < captured == model.shop.provider.refunded(view.order_id)
-    if view.order.cancelled and (is_all_refunded or not purchase.has_shipping(purchase.kept(view))):
-        purchase.lapsed_goodwill = purchase.goodwill + SHIPPING * purchase.is_shipping_refunded
-
-
-def _uncharged_shipping(purchase, view):
-    """Return a refund of the shipping that may stay with the customer, although only downloads remain.
-
-    Orderwright deducts such a refund from the refund of a cancellation, but does not add it to the price of an edit.
-    """
-    is_uncharged = purchase.is_shipping_refunded and not purchase.has_shipping(purchase.kept(view))
-    return SHIPPING if purchase.edits and is_uncharged else 0
 
 
 def _paid(model, purchase):

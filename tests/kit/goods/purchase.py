@@ -70,8 +70,8 @@ class Purchase:
     - `approved`: the submitted total and the approved payments of the applied edits, less what the gateway has released.
     - `way`: how the customer pays what no gift card covers. `providers.py` lists the ways.
     - `paid_elsewhere`, `repaid`: what the shop has collected and paid back outside the gateway, except for refused edits.
+    - `unrecorded`: the part of `paid_elsewhere` that paid an invoice. Staff record it only when an item asks them.
     - `goodwill`, `refunded`: the amount and the units that staff have refunded without a return or a claim.
-    - `lapsed_goodwill`: the refunds by staff that may have counted toward a later cancellation.
     - `damaged`: the refunded goods that the customer keeps. `found` are those that arrived after their compensation.
     - `returned`: the goods that came back, by SKU. `claimed` are those that were replaced or refunded because a box
       lacked them.
@@ -88,11 +88,11 @@ class Purchase:
     way: str = ""
     has_gift_card: bool = False
     paid_elsewhere: int = 0
+    unrecorded: int = 0
     written_off: int = 0
     repaid: int = 0
     goodwill: int = 0
     is_shipping_refunded: bool = False
-    lapsed_goodwill: int = 0
     refunded: list[Units] = field(default_factory=list)
     damaged: Counter[str] = field(default_factory=Counter)
     found: Counter[str] = field(default_factory=Counter)

@@ -156,6 +156,7 @@ class Warehouse:
 
     def __init__(self, seed, *, tokens_only=False):
         self.random = Random(seed)
+        self.money_random = Random(f"money {seed}")  # its draws leave the movements of the goods unchanged
         self.tokens_only = tokens_only
         self.shop = GoodsShop(seed, "simulator" if tokens_only else self._choose(PROVIDERS))
         self.carrier = Carrier(self.shop, seed)
@@ -347,7 +348,8 @@ class Warehouse:
         if not purchases:
             return False
         purchase = self.random.choice(purchases)
-        command = c.RefundOrder(purchase.order_id, **self.random.choice([{"amount": GOODWILL}, {"shipping": True}]))
+        fields = self.random.choice([{"amount": GOODWILL}, {"shipping": True}])
+        command = c.RefundOrder(purchase.order_id, outside_gateway=self._wants_store_credit(), **fields)
         if not self.do(command):
             return False
         purchase.goodwill = command.amount or 0
@@ -365,7 +367,13 @@ class Warehouse:
         for other in boxes:
             self.scan(other, "delivered")
         lines = {self.random.choice(box.units).line: 1}
-        command = c.RefundOrder(box.order_id, lines=lines, reason="damaged")
+        command = c.RefundOrder(
+            box.order_id,
+            lines=lines,
+            reason="damaged",
+            earlier_refunds="ignore",
+            outside_gateway=self._wants_store_credit(),
+        )
         if not self.do(command):
             return False
         purchase.refunded += units_of(self.shop.view(box.order_id), lines)
@@ -781,6 +789,10 @@ class Warehouse:
         if purchase.way == "elsewhere":
             purchase.paid_elsewhere = total
             document["settled"] = [{"by": "Marketplace", "amount": total}]
+            if self.money_random.random() < 0.4:
+                self.effects["pay: by invoice"] += 1
+                purchase.unrecorded = total
+                document["settled"] = [{"by": "Invoice", "amount": total, "paid_later": True}]
             del document["payment"]
             return
         if not self.tokens_only and self.random.random() < 0.2:
@@ -790,6 +802,9 @@ class Warehouse:
             document["settled"] = [{"by": "Gift card", "amount": purchase.paid_elsewhere}]
         token = self.shop.provider.token(purchase.order_id, purchase.way, total - purchase.paid_elsewhere)
         document["payment"] = {"token": token}
+
+    def _wants_store_credit(self):
+        return self.money_random.random() < 0.25
 
     def _is_captured(self, order_id):
         """Return whether all shipped goods can be refunded. A single capture waits for the last parcel."""

@@ -77,7 +77,42 @@ LOST_PARCELS = {
     "ship_replacement": 2,
     "cancel_replacement": 2,
 }
+REFUND_CHOICES = {
+    "store_credit 200": 2,
+    "refund_cup deduct": 2,
+    "refund_cup ignore": 2,
+    "refund_by_mistake 200": 1,
+    "refund_by_mistake": 1,
+}
 DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
+ACCOUNT_OPTIONS = (
+    {"cash": 6, "invoice": 3, "transfer": 1, "paypal": 2, "prepaid": 2, "card": 2},
+    {"": 3, "gift_card": 1, "large_gift_card": 1},
+    {"": 1, "split": 1},
+)
+ACCOUNT_CHANGES = {"cancel": 1, "cancel 1": 2, "cancel 2": 2, "remove 1": 1, "add": 3, "add paid_now": 1, "stock": 2}
+ACCOUNT_MONEY = {
+    "pay": 2,
+    "pay 1000": 1,
+    "pay_unnoticed": 2,
+    "repay": 3,
+    "goodwill": 4,
+    "goodwill store_credit": 1,
+    "refund_shipping": 1,
+}
+ACCOUNT_OUTCOMES = {"deliver": 5, "refuse": 3, "lose": 1, "ship": 1}
+ACCOUNT_CLAIMS = {"reship": 4, "refund_parcel": 3, "find": 1}
+ACCOUNT_REFUNDS = {
+    "refund_unit deduct": 2,
+    "refund_unit ignore": 2,
+    "refund_unit ignore store_credit": 1,
+    "refund_by_mistake amount": 1,
+    "refund_by_mistake unit": 2,
+    "take_back deduct": 2,
+    "take_back ignore": 2,
+    "take_back deduct store_credit": 1,
+    "replace_unit": 2,
+}
 
 
 def generate(seed, *, edits=False, clerk=False):
@@ -124,10 +159,31 @@ def generate(seed, *, edits=False, clerk=False):
         options.append("clerk")
         for _ in range(rng.randrange(3)):
             actions.insert(rng.randint(len(before) + 1, len(actions)), f"clerk {rng.randrange(4)}")
+    _insert_refund_choices(actions, Random(f"refunds {seed}"))
     return _format(options, actions)
 
 
-def violation(history):
+def generate_account(seed):
+    """Return a history for `accounts.py`. In each round a parcel ships, and people act before and after it arrives."""
+    rng = Random(seed)
+
+    def pick(weights, count=1):
+        return rng.choices(list(weights), list(weights.values()), k=count)
+
+    options = [option for group in ACCOUNT_OPTIONS for option in pick(group) if option]
+    actions = []
+    for _ in range(rng.randint(1, 3)):
+        actions += pick(ACCOUNT_CHANGES | ACCOUNT_MONEY, rng.randrange(4))
+        actions.append("ship")
+        actions += pick(ACCOUNT_CHANGES | ACCOUNT_MONEY, rng.randrange(2))
+        actions += pick(ACCOUNT_OUTCOMES)
+        reactions = ACCOUNT_REFUNDS if actions[-1] == "deliver" else ACCOUNT_CLAIMS
+        for _ in range(rng.randrange(4)):
+            actions += pick(ACCOUNT_MONEY, rng.randrange(2)) + pick(reactions)
+    return _format(options, actions)
+
+
+def violation(history, run=run):
     """Return the message of the property that the history violates, or an empty string."""
     try:
         run(history)
@@ -136,16 +192,16 @@ def violation(history):
     return ""
 
 
-def shrink(history):
+def shrink(history, run=run):
     """Remove actions and options for as long as the same property is violated."""
-    name = violation(history).partition(":")[0]
+    name = violation(history, run).partition(":")[0]
     head, _, tail = history.partition(": ")
     options, actions, previous = head.split(), tail.split("; "), None
     while previous != (previous := _format(options, actions)):
         for words in (actions, options):
             for index in reversed(range(len(words))):
                 word = words.pop(index)
-                if violation(_format(options, actions)).partition(":")[0] != name:
+                if violation(_format(options, actions), run).partition(":")[0] != name:
                     words.insert(index, word)
     return previous
 
@@ -155,6 +211,12 @@ def _insert_lost_parcel(actions, rng):
     for name in ("ship", "lose", *rng.choices(list(LOST_PARCELS), list(LOST_PARCELS.values()), k=rng.randrange(5))):
         actions.insert(index, name)
         index += rng.choice([1, 1, 2])
+
+
+def _insert_refund_choices(actions, rng):
+    if "ship" in actions and rng.random() < 0.4:
+        for name in rng.choices(list(REFUND_CHOICES), list(REFUND_CHOICES.values()), k=rng.randint(1, 3)):
+            actions.insert(rng.randint(actions.index("ship") + 1, len(actions)), name)
 
 
 def _format(options, actions):

@@ -74,10 +74,20 @@ class Oracle:
         external = [refund for refund in self._refunds() if not refund["metadata"]]
         return sum(item["amount"] for item in external + self._disputes())
 
-    def deduct(self, units, refunded):
-        """Note that staff have refunded these units, less the money that the customer had already got back."""
+    def deduct(self, value, refunded):
+        """Note that staff have refunded this value, less the money that the customer had already got back."""
         at_stripe = sum(loss.amount for loss in self.losses if not loss.object_id.startswith("pi_"))
-        self.deducted = min(at_stripe, self.deducted + max(0, price_of_units(units) - refunded))
+        self.deducted = min(at_stripe, self.deducted + max(0, value - refunded))
+
+    def check_refund_of_cup(self, refunded, answer):
+        """Check a refund that is already counted as approved. It can omit only money that went back earlier."""
+        earlier = 0
+        if answer == "deduct":
+            earlier = (
+                self.approved_refunds + self.approved_outside - refunded + sum(loss.amount for loss in self.losses)
+            )
+            self.deduct(PRICES["cup"], refunded)
+        assert PRICES["cup"] - earlier <= refunded <= PRICES["cup"], f"amount: {refunded} refunded for a cup"
 
     def check_no_alert(self, processed_events):
         """Check that no known review or warning applies while goods may leave, unless an operator accepted it."""
@@ -141,9 +151,11 @@ class Oracle:
         approved = self.approved_refunds + self.approved_outside
         state = f"{paid} paid, {returned} returned, {approved} approved and {listed} listed for goods worth {value}"
         assert returned + listed >= max(paid - value, approved), f"owed: {state}"
+        outside = _listed([item for item in items if item.key.startswith("outside-")], "money_owed")
+        sent = sum(refund["amount"] for refund in self._refunds() if refund["metadata"]) + self.repaid["outside"]
+        assert sent + outside <= paid + self.collected, f"holds: {state}"
 
         # Refunds at Stripe and disputes can repeat a refund. `check_balance` requires that the product lists those.
-        sent = sum(refund["amount"] for refund in self._refunds() if refund["metadata"]) + self.repaid["outside"]
         payable = max(paid, self.total + self.surcharges + self.outside) + self.step - 1
         assert sent <= approved + max(0, payable - value), f"refunded twice: {state}"
 
@@ -184,16 +196,19 @@ class Oracle:
         approved = self.approved_outside
         if all(item.sku == "ebook" for parcel in shipped for item in parcel.units):
             approved = max(0, approved - SHIPPING)  # the unused money includes the shipping
-        unused = max(0, self.outside - price(shipped)) + approved - self.repaid["outside"]
+        store_credit = max(0, self.approved_outside - self.outside)  # its money stays at Stripe
+        unused = min(max(0, self.outside - price(shipped)) + approved, self.outside + store_credit)
+        unused -= self.repaid["outside"]
         assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
         items = [item for item in items if item not in outside]
         value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
         owed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
         minimum = value - self.approved_refunds - self.deducted - self.written_off
-        assert kept - owed <= value, f"unlisted: surplus, {state}"
+        maximum = max(value, store_credit)
+        assert kept - owed <= maximum, f"unlisted: surplus, {state}"
         assert kept + missing >= minimum - self.repaid["external_refund"], f"unlisted: deficit, {state}"
-        assert kept - owed + missing <= value, f"overstated: too much is listed as missing, {state}"
+        assert kept - owed + missing <= maximum, f"overstated: too much is listed as missing, {state}"
         # A failed Dashboard refund was promised to the customer too.
         failures = [refund for refund in self.account.all("refund") if refund["status"] == "failed"]
         failed = sum(r["amount"] for r in failures if not r["metadata"] and r["id"] not in self.resolutions)

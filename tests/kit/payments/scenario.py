@@ -19,8 +19,15 @@ from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment
-from orderwright.application.payments.refund_commands import RefundOrder
-from orderwright.commands import RecordDelivery, ResolveCancelledReplacement, ResolveParcel, SettleReturn, ShipParcel
+from orderwright.application.payments.refund_commands import RefundOrder, WithdrawRefund
+from orderwright.commands import (
+    DecideRefund,
+    RecordDelivery,
+    ResolveCancelledReplacement,
+    ResolveParcel,
+    SettleReturn,
+    ShipParcel,
+)
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderEdited, SettledElsewhere
@@ -105,6 +112,7 @@ class Scenario:
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
         self.replacements = {}  # by order ID
         self.lost = {}  # the resolution of each lost parcel, or "", by (order ID, parcel number)
+        self.has_refunded_cup = False
         self.has_unseen_change = False  # somebody has acted at Stripe since the last poll
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
@@ -191,6 +199,8 @@ class Scenario:
 
     def lose(self):
         """Report the latest parcel as lost, which can be a replacement. The fake carrier has called it delivered."""
+        if self.has_refunded_cup:  # the customer has the goods
+            return
         shipped = [
             (view.order_id, number)
             for view in self._views().values()
@@ -262,6 +272,20 @@ class Scenario:
 
     def refund_shipping(self):
         self._execute(RefundOrder, shipping=True)
+
+    def store_credit(self, amount):
+        self._execute(RefundOrder, amount=amount, outside_gateway=True)
+
+    def refund_cup(self, answer):
+        """Refund a cup that has arrived. `answer` says whether to deduct or ignore the earlier refunds."""
+        if not self.lost:
+            self._execute(RefundOrder, lines={1: 1}, reason="damaged", earlier_refunds=answer)
+            self.has_refunded_cup = True
+
+    def refund_by_mistake(self, amount=None):
+        """Approve a refund and withdraw it before the worker runs. The oracle hears of neither, so nothing may change."""
+        effect = self.shop.handler.execute(RefundOrder(ORDER, amount=amount), actor="ada").effect
+        self._execute(WithdrawRefund, number=effect.refund_number)
 
     def claim(self, resolution):
         """Refund or replace the latest lost parcel, even if that has been done already."""
@@ -579,6 +603,8 @@ class Scenario:
         result = self.shop.handler.execute(command, actor="ada")
         if isinstance(command, RefundOrder | ResolveParcel | ResolveCancelledReplacement):
             self._note_compensation(command, result.effect)
+        if isinstance(command, DecideRefund):
+            self._note_decision(command, result.effect)
         if isinstance(command, CollectPayment) and result.effect.settled:
             self.oracle.written_off += result.effect.settled.amount
             self.oracle.collected += result.effect.settled.amount if command.how == "elsewhere" else 0
@@ -592,6 +618,16 @@ class Scenario:
                 loss.accepted = loss.object_id in self._recorded_losses()
         return result
 
+    def _note_decision(self, command, effect):
+        """A deduction replaces a waiting refund with the difference. The oracle counts only the refunds by staff."""
+        kind, _, number = command.item.partition("-")
+        if kind == "refund" and self.view.payment.refunds[int(number)].automatic:
+            return
+        withdrawn = effect.withdrawn.amount if effect.withdrawn else 0
+        approved = effect.refunded.amount if effect.refunded else 0
+        self.oracle.approved_refunds += approved - withdrawn
+        self.oracle.deduct(withdrawn, approved)
+
     def _note_compensation(self, command, effect):
         """Note a refund or a replacement. It must not exceed the request, nor pay for goods that have arrived."""
         at_stripe = effect.refunded.amount if effect.refunded else 0
@@ -600,6 +636,9 @@ class Scenario:
         self.oracle.approved_outside += outside
         if isinstance(command, RefundOrder):
             assert command.amount in {None, at_stripe + outside}, f"amount: {command} approves {effect}"
+            assert not (command.outside_gateway and at_stripe), f"amount: {command} approves {effect}"
+            if command.reason == "damaged":
+                self.oracle.check_refund_of_cup(at_stripe + outside, command.earlier_refunds)
             return
         view = self._views()[command.order_id]
         if isinstance(command, ResolveParcel):
@@ -612,7 +651,7 @@ class Scenario:
         assert is_owed or command.resolution == "none", f"refunded twice: nothing is owed for {command}"
         assert at_stripe + outside < price_of_units(goods) + self.oracle.step, f"amount: {command} approves {effect}"
         if command.resolution == "refund" and command.earlier_refunds == "deduct":
-            self.oracle.deduct(goods, at_stripe + outside)
+            self.oracle.deduct(price_of_units(goods), at_stripe + outside)
 
     def _select(self, kind, condition):
         """Return a list with at most one matching Stripe object."""

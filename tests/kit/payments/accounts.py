@@ -1,0 +1,462 @@
+"""A model of one customer's account, in which every way of paying has the same exact price.
+
+A history is text, as in `scenario.py`: `cash gift_card: ship; refuse; reship`. Each action names a method of `Account`,
+and does nothing if the model's own state rules it out. The price comes only from the price list and these actions. The
+carrier collects what the slip says, and staff repay what the list says, so a wrong amount leaves the account uneven.
+
+Each assertion message starts with the name of the property:
+
+- holds: the shop never owes more than it holds, except for cash that a replacement has yet to collect.
+- lapsed: what the shop holds beyond the price is listed as owed.
+- balance: the customer is asked for exactly the rest of the price.
+- slip: each parcel states its cash on delivery, which never exceeds the rest of the price.
+- refused: a refund that the customer's payments cover is accepted, whichever account has the money.
+- email: no email announces a refund before money has gone back.
+- amount: in the end, the customer has paid exactly the price.
+"""
+
+from collections import Counter
+from contextlib import closing
+from dataclasses import dataclass
+
+from msgspec import structs
+
+from orderwright import commands as c
+from orderwright.application.payments.refund_commands import WithdrawRefund
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from orderwright.domain.values import by_line
+from tests.kit.checker.payment_status import payment_columns
+from tests.kit.checker.reference_model import fold
+from tests.kit.goods.invariants import SIMULATOR_INVARIANTS
+from tests.kit.goods.providers import SimulatedGateway, Stripe
+from tests.kit.orders import as_submission, order_document
+from tests.kit.payments.oracle import PRICES, SHIPPING
+from tests.kit.payments.storage import ORDER
+from tests.kit.shop.restorable import STRIPE
+from tests.kit.shop.shop import STAFF_SHIP, Shop
+
+GIFT_CARDS = {"gift_card": 1200, "large_gift_card": 4000}
+GOODWILL = 130  # far from every price, because a refund near the price of cancelled goods waits for a decision
+
+
+def run(history, trace=lambda _line: None):
+    """Run the history and let the order finish. Raises `AssertionError` if a property does not hold."""
+    options, _, actions = history.partition(":")
+    account = Account(set(options.split()), trace)
+    with closing(account.shop):
+        account.step("submit")
+        for action in filter(str.strip, actions.split(";")):
+            account.step(action)
+        account.finish()
+    return account
+
+
+@dataclass
+class Parcel:
+    """A shipped parcel. Its `state` is in_transit, delivered, lost, returned or resolved."""
+
+    order_id: str
+    number: int
+    units: Counter[int]
+    cash: int
+    has_shipping: bool
+    state: str = "in_transit"
+
+
+class Account:
+    def __init__(self, options, trace):
+        self.options = options
+        self.trace = trace
+        if "prepaid" in options:
+            self.shop = Shop(structs.replace(STRIPE, sender="person"))
+            self.gateway = Stripe(self.shop.stripe, has_multicapture=False)
+        else:
+            self.shop = Shop(STAFF_SHIP)
+            self.gateway = SimulatedGateway(self.shop)
+        self.skus = {1: "cup", 2: "pot"}
+        self.wanted = Counter({1: 3, 2: 1})
+        self.unshipped = self.wanted.copy()
+        self.parcels = []
+        self.replacements = {}  # whether each one replaces the parcel that was charged the shipping, by order ID
+        self.granted = 0  # all reductions of the price
+        self.undeducted = 0  # the goodwill that no refund of goods has deducted
+        self.is_shipping_refunded = False
+        self.refunded_lines = set()
+        self.received = 0  # outside the gateway
+        self.repaid = 0
+        self.passed_on = 0  # the cash of all parcels that staff have reshipped
+        self.unrecorded = 0  # a payment of the invoice that staff have not recorded, and that is not in `received`
+        self.has_recorded_payment = False
+        self.granted_before_payment = 0  # the refunds that wait for cash which the carrier still collects
+
+    # --- the customer ---
+
+    def submit(self):
+        self.shop.fill(cup=30, lid=30, **({} if "split" in self.options else {"pot": 30}))
+        lines = [
+            {"sku": self.skus[line], "quantity": quantity, "amount": self._value({line: quantity})}
+            for line, quantity in self.wanted.items()
+        ]
+        document = order_document(ORDER, *lines, shipping=SHIPPING, shipping_policy="ship-partial", settled=[])
+        del document["payment"]
+        for name in self.options & GIFT_CARDS.keys():
+            self.received = GIFT_CARDS[name]
+            document["settled"].append({"by": "Gift card", "amount": self.received})
+        rest = self.price() - self.received
+        if "cash" in self.options:
+            document["settled"].append({"by": "Cash on delivery", "amount": rest})
+            document["cash_on_delivery"] = rest
+        elif self._has_invoice():
+            document["settled"].append({"by": "Invoice", "amount": rest, "paid_later": True})
+            if "transfer" in self.options:
+                document["wait_for_payment"] = True
+        elif "paypal" in self.options:
+            document["settled"].append({"by": "PayPal", "amount": rest})
+            self.received += rest
+        else:
+            document["payment"] = {"token": self.gateway.token(ORDER, "prepaid", rest)}
+        self.shop.intake.accept([as_submission(document)])
+        self.shop.work()
+
+    def pay(self, most=None):
+        """Pay the rest of the invoice, or a part of it. Staff record the payment."""
+        rest = self._still_to_pay()
+        if self.unrecorded:
+            self._record_payment(self.unrecorded)
+        elif self._has_invoice() and rest > 0:
+            self._record_payment(min(rest, most or rest))
+
+    def pay_unnoticed(self):
+        """Pay the whole invoice. Staff record that only if the needs-attention list asks them."""
+        if "invoice" in self.options and not (self.has_recorded_payment or self.unrecorded):
+            self.unrecorded = self._still_to_pay()
+
+    def cancel(self, line=None):
+        units = self.unshipped & Counter({line: 1}) if line else self.unshipped.copy()
+        if units:
+            self._do(c.CancelOrder(ORDER, lines=dict(units) if line else None))
+            self.wanted -= units
+            self.unshipped -= units
+
+    def add(self, how=""):
+        """Add a lid. A customer who pays later pays for it then, unless `how` is `paid_now`."""
+        if not self.unshipped or self.repaid:  # after a repayment, added goods need a separate order
+            return
+        if how == "paid_now" and "cash" in self.options and self.parcels:  # a person would have to work out the cash
+            return
+        lid = [c.NewLine(sku="lid", quantity=1, amount=PRICES["lid"])]
+        at_once = c.EditOrder(ORDER, add=lid, paid_by="Card terminal")
+        result = self._do(at_once, may_fail=True) if how == "paid_now" else None
+        if not (result or self._do(c.EditOrder(ORDER, add=lid), may_fail="cash" not in self.options)):
+            result = self._do(at_once)
+        if result and result.effect.settled:
+            self.received += result.effect.settled.amount
+        line = len(self.skus) + 1
+        self.skus[line] = "lid"
+        self.wanted[line] = 1
+        self.unshipped[line] = 1
+
+    def remove(self, line):
+        if self.unshipped[line] and self.unshipped.total() > 1:
+            self._do(c.EditOrder(ORDER, remove={line: 1}))
+            self.wanted -= Counter({line: 1})
+            self.unshipped -= Counter({line: 1})
+
+    # --- the warehouse and the carrier ---
+
+    def stock(self):
+        self.shop.fill(pot=30)
+
+    def ship(self):
+        for order_id, number in self._pick_list()[:1]:
+            view = self.shop.view(order_id)
+            units = by_line(view.fulfillments[number].units)
+            cash = self._read_slip(view, number)
+            self._do(c.ShipParcel(order_id, parcel=number, tracking=f"T{len(self.parcels)}"))
+            has_shipping = self.replacements.get(order_id, not self.parcels)
+            self.parcels.append(Parcel(order_id, number, units, cash, has_shipping))
+            if order_id == ORDER:
+                self.unshipped -= units
+
+    def deliver(self):
+        for parcel in self._parcels("in_transit")[:1]:
+            self._record(parcel, "delivered")
+
+    def refuse(self):
+        for parcel in self._parcels("in_transit")[-1:]:
+            self._record(parcel, "returned")
+
+    def lose(self):
+        for parcel in self._parcels("in_transit")[:1]:
+            self._record(parcel, "lost")
+
+    def find(self):
+        for parcel in self._parcels("lost")[:1]:
+            self._record(parcel, "delivered")
+
+    # --- staff ---
+
+    def goodwill(self, how=""):
+        """Refund an amount. With `store_credit`, staff repay it outside the gateway."""
+        if self.undeducted:
+            return
+        command = c.RefundOrder(ORDER, amount=GOODWILL, **_terms(how))
+        before = self.gateway.refunded(ORDER)
+        if self._grant(command, GOODWILL):
+            self.undeducted = GOODWILL
+        assert not how or self.gateway.refunded(ORDER) == before, "amount: the gateway has refunded store credit"
+
+    def refund_shipping(self):
+        if self.wanted and not self.is_shipping_refunded:
+            command = c.RefundOrder(ORDER, shipping=True, **self._answer("ignore"))
+            self.is_shipping_refunded = self._grant(command, SHIPPING)
+
+    def refund_unit(self, answer, how=""):
+        """Refund a delivered unit that the customer keeps."""
+        for parcel, line in self._delivered_units(ORDER)[:1]:
+            command = c.RefundOrder(ORDER, lines={line: 1}, reason="damaged", **self._answer(answer), **_terms(how))
+            if self._grant(command, self._value({line: 1}), answer):
+                parcel.units -= Counter({line: 1})
+                self.refunded_lines.add(line)
+
+    def refund_by_mistake(self, what):
+        """Approve a refund and withdraw it before anybody pays it. The price stays the same."""
+        units = self._delivered_units(ORDER)
+        if not (units and self._can_refund(self._value({units[0][1]: 1}))):
+            return
+        fields = {"amount": GOODWILL} if what == "amount" else {"lines": {units[0][1]: 1}, **self._answer("ignore")}
+        with self.shop.delaying(ORDER):
+            number = self._do(c.RefundOrder(ORDER, **fields)).effect.refund_number
+            assert number, "refused: the refund has no number to withdraw it by"
+            self._do(WithdrawRefund(ORDER, number=number))
+
+    def take_back(self, answer, how=""):
+        """Refund a unit that the customer returns, or close the return if the payments do not cover its price."""
+        for parcel, line in self._delivered_units(ORDER, *self.replacements)[-1:]:
+            answer = "ignore" if line in self.refunded_lines else answer
+            number = self._do(c.CreateReturn(parcel.order_id, lines={line: 1})).effect.return_number
+            self._do(c.ReceiveReturn(parcel.order_id, number=number, restock=True))
+            parcel.units -= Counter({line: 1})
+            terms = {"resolution": "refund", "earlier_refunds": answer, **_terms(how)}
+            command = c.SettleReturn(parcel.order_id, number=number, **terms)
+            if not self._grant(command, self._value({line: 1}), answer, lowers_debt=True):
+                self._do(c.SettleReturn(parcel.order_id, number=number, resolution="none"))
+
+    def replace_unit(self):
+        """Replace a delivered unit, for which the carrier must not collect again."""
+        for parcel, line in self._delivered_units(ORDER, *self.replacements)[:1]:
+            if line not in self.refunded_lines:
+                self._replace(parcel, problem="damaged", lines={line: 1})
+                parcel.units -= Counter({line: 1})
+
+    def reship(self):
+        for parcel in self._parcels("lost", "returned")[:1]:
+            order_id = self._replace(parcel, restock=parcel.state == "returned")
+            self.replacements[order_id] = parcel.has_shipping
+            self.passed_on += parcel.cash
+            parcel.state = "resolved"
+
+    def refund_parcel(self):
+        """Refund a parcel that did not arrive, with its shipping and less any goodwill."""
+        for parcel in self._parcels("lost", "returned")[:1]:
+            shipping = parcel.has_shipping and not self.is_shipping_refunded
+            value = self._value(parcel.units) + SHIPPING * shipping
+            can_deduct = 0 < self.undeducted <= value - parcel.cash  # only what was paid in advance goes back
+            answer = "deduct" if can_deduct and not self.refunded_lines & parcel.units.keys() else "ignore"
+            terms = {"shipping": shipping, "restock": parcel.state == "returned", "earlier_refunds": answer}
+            command = c.ResolveParcel(parcel.order_id, parcel=parcel.number, resolution="refund", **terms)
+            if self._grant(command, value, answer, lowers_debt=True):
+                self.is_shipping_refunded |= shipping
+                parcel.state = "resolved"
+
+    def repay(self):
+        if self._reshipped_cash():
+            return
+        for item in self._debts()[:1]:
+            self._do(c.SettleMoneyOwed(ORDER, item=item.key, note="paid by transfer"))
+            self.repaid += item.amount.amount
+            self.repay()
+
+    # --- the expected amounts ---
+
+    def price(self):
+        """Return the price of all that is not cancelled, less what staff have granted."""
+        return max(0, self._value(self.wanted) + SHIPPING * bool(self.wanted) - self.granted)
+
+    def held(self):
+        captured = sum(amount for _, amount in self.gateway.captures(ORDER))
+        return captured - self.gateway.refunded(ORDER) + self.received - self.repaid
+
+    def _value(self, units):
+        return sum(PRICES[self.skus[line]] * quantity for line, quantity in units.items())
+
+    def _shipped_price(self):
+        return self._value(self.wanted - self.unshipped) + SHIPPING * bool(self.parcels) - self.granted
+
+    def _still_to_pay(self):
+        return self.price() - self.held() + self._listed()
+
+    def _reshipped_cash(self):
+        """Return the cash that replacements have yet to collect. The manual tells staff to repay nothing until then."""
+        ended = [parcel for parcel in self._parcels("delivered", "resolved") if parcel.order_id != ORDER]
+        return self.passed_on - sum(parcel.cash for parcel in ended)
+
+    def _can_refund(self, amount):
+        """Return whether the shipped goods are paid for, and cost at least this amount."""
+        return amount <= self._shipped_price() <= self.held() - self._listed()
+
+    # --- execution ---
+
+    def step(self, action):
+        self.trace(action.strip())
+        head = self.shop.store.head()
+        name, *arguments = (int(word) if word.isdecimal() else word for word in action.split())
+        getattr(self, name)(*arguments)
+        if self.shop.store.head() != head:
+            self._answer_about_the_invoice()
+            self._check()
+
+    def finish(self):
+        """Deliver all that the customer still awaits, and let both sides pay what they owe."""
+        self.step("stock")
+        self.step("pay")
+        self.step("pay")  # the first step may only have recorded an earlier payment
+        while self._pick_list() or self._parcels("in_transit", "lost", "returned"):
+            for action in ("reship", "ship", "deliver"):
+                self.step(action)
+        self.step("repay")
+        assert not self.unshipped, f"stuck: {dict(self.unshipped)} never shipped"
+        assert self.held() == self.price(), f"amount: the customer has paid {self.held()}, not {self.price()}"
+        items = [key for order_id in (ORDER, *self.replacements) for key in self.shop.items(order_id)]
+        items = [key for key in items if not key.startswith("check-")]  # the goods model checks the parcels' contents
+        assert not items, f"advice: the account is even, but {items} are listed"
+        skipped = SIMULATOR_INVARIANTS if "prepaid" in self.options else ()
+        findings = [text for text in self.shop.violations() if not text.startswith(skipped)]
+        assert not findings, f"checker: {findings}"
+        self._check_summary()
+
+    def _check_summary(self):
+        row = fold_order(sorted(self.shop.store.read_orders([ORDER]), key=lambda recorded: recorded.position))
+        assert row.paid - row.returned == self.held(), f"balance: {row.paid} paid and {row.returned} returned"
+        events = [event for event in self.shop.evidence().orders[ORDER] if event.category != "stock"]
+        expected = payment_columns(fold(ORDER, events), events)
+        actual = {name: getattr(row, name) for name in expected}
+        assert actual == expected, f"checker: the summary has {actual}, not {expected}"
+
+    def _check(self):
+        held = self.held()
+        listed = self._listed()
+        state = f"{held} held and {listed} listed as owed, at a price of {self.price()}"
+        self.trace(f"    {state}; items: {self.shop.items()}")
+        assert not self.shop.dead_letters(), f"dead letter: {self.shop.dead_letters()}"
+        assert listed <= held + self._reshipped_cash(), f"holds: {state}"
+        assert held + self.unrecorded - listed <= self.price(), f"lapsed: {state}"
+        is_announced = any(template == "refunded" for template, _ in self.shop.emails())
+        assert not is_announced or self.repaid or self.gateway.refunded(ORDER), f"email: {state}"
+        recorded = balance(self.shop.view(ORDER))
+        assert recorded.owed == listed, f"balance: {recorded.owed} owed, with {state}"
+        # Nobody knows yet whether the cash of a parcel that did not arrive will be collected.
+        if not any(parcel.cash for parcel in self._parcels("lost", "returned")):
+            asked = recorded.due + recorded.awaited
+            asked += sum(balance(self.shop.view(order_id)).awaited for order_id in self.replacements)
+            excess = asked - self._still_to_pay()
+            assert 0 <= excess <= self.granted_before_payment, f"balance: {asked} due or awaited, with {state}"
+
+    def _answer_about_the_invoice(self):
+        for key in self.shop.items():
+            if key.startswith("invoice-") and self.unrecorded:
+                self._record_payment(self.unrecorded)
+            elif key.startswith("invoice-"):
+                self._do(c.DismissItem(ORDER, item=key, note="not paid"))
+
+    def _record_payment(self, amount):
+        self._do(c.CollectPayment(ORDER, how="elsewhere", amount=amount))
+        self.received += amount
+        self.unrecorded = 0
+        self.has_recorded_payment = True
+
+    def _do(self, command, *, may_fail=False):
+        try:
+            return self.shop.do(command)
+        except CommandRefused as error:
+            self.trace(f"    refused: {error}")
+            if not may_fail:
+                raise AssertionError(f"refused: {type(command).__name__}: {error}") from error
+            return None
+
+    def _grant(self, command, value, answer="ignore", *, lowers_debt=False):
+        """Lower the price, and return whether the product accepts that. With `lowers_debt`, it needs no payment."""
+        deducted = self.undeducted if answer == "deduct" else 0
+        amount = value - deducted
+        must_succeed = amount <= self._shipped_price() if lowers_debt else self._can_refund(amount)
+        if not self._do(command, may_fail=not must_succeed):
+            return False
+        if "cash" in self.options and not (lowers_debt or must_succeed):
+            self.granted_before_payment += amount
+        self.granted += amount
+        self.undeducted -= deducted
+        return True
+
+    def _answer(self, answer):
+        return {"earlier_refunds": answer} if self.undeducted else {}
+
+    def _replace(self, parcel, **fields):
+        fields |= {"resolution": "replace", "earlier_refunds": "ignore"}
+        order_id = self._do(c.ResolveParcel(parcel.order_id, parcel=parcel.number, **fields)).effect.replacement_id
+        self.replacements[order_id] = False
+        return order_id
+
+    def _record(self, parcel, outcome):
+        is_correction = parcel.state == "lost"
+        self._do(c.RecordDelivery(parcel.order_id, parcel=parcel.number, outcome=outcome, correct=is_correction))
+        parcel.state = outcome
+        if outcome == "delivered":
+            self.received += parcel.cash
+
+    def _read_slip(self, view, number):
+        payment = payment_on_delivery(view, number)
+        if payment is None or "cash" not in self.options:
+            assert not (payment and payment.amount), (
+                f"slip: {payment.instruction}, but the order has no cash on delivery"
+            )
+            return 0
+        self.trace(f"    {payment.instruction}")
+        assert payment.amount, f"slip: {payment.instruction}"
+        rest = self._still_to_pay() - sum(parcel.cash for parcel in self._parcels("in_transit"))
+        rest += self.granted_before_payment
+        assert payment.amount.amount <= rest, f"slip: {payment.instruction}, but only {rest} is still to pay"
+        return payment.amount.amount
+
+    def _has_invoice(self):
+        return bool(self.options & {"invoice", "transfer"})
+
+    def _debts(self):
+        items = order_items(self.shop.view(ORDER))
+        return [item for item in items if item.kind is Kind.MONEY_OWED]
+
+    def _listed(self):
+        return sum(item.amount.amount for item in self._debts())
+
+    def _parcels(self, *states):
+        return [parcel for parcel in self.parcels if parcel.state in states]
+
+    def _delivered_units(self, *order_ids):
+        parcels = [parcel for parcel in self._parcels("delivered") if parcel.order_id in order_ids]
+        return [(parcel, line) for parcel in parcels for line in parcel.units]
+
+    def _pick_list(self):
+        return [
+            (order_id, number)
+            for order_id in (ORDER, *self.replacements)
+            for number, parcel in self.shop.view(order_id).fulfillments.items()
+            if parcel.picking
+        ]
+
+
+def _terms(how):
+    return {"outside_gateway": True} if how == "store_credit" else {}
