@@ -19,7 +19,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.prices import Totals, kept_units, priced_items, totals
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
-from orderwright.domain.process.payments.amount_due import due_from_customer, is_held_for_transfer
+from orderwright.domain.process.payments.amount_due import due_from_customer, is_held_for_transfer, still_to_pay
 from orderwright.domain.process.payments.balance import balance, outside_account
 from orderwright.domain.process.payments.refunds import amount_awaiting_decision
 from orderwright.domain.process.returns.eligibility import units_of
@@ -164,7 +164,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
         totals=totals(placed, order.cancelled) if shows_prices else None,
         return_days=return_days if has_goods else 0,
         payment=_awaited_payment(view, payment_url, is_gift=is_gift),
-        still_to_pay=0 if is_gift else balance(view).awaited,
+        still_to_pay=0 if is_gift else still_to_pay(view),
     )
 
 

@@ -31,7 +31,7 @@ from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments.balance import outside_account, to_refund, to_release
 from orderwright.domain.process.payments.capture_amounts import value_remaining
-from orderwright.domain.process.payments.payer import joins_promise, promised_first
+from orderwright.domain.process.payments.payer import CASH_ON_DELIVERY, joins_promise, promised_first
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream
@@ -253,6 +253,11 @@ class EditOrder(OrderCommand):
         has_second_payment = bool(edit.token or edit.paid_by)
         if has_second_payment and not edit.due:
             raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
+        if view.placed.cash_on_delivery and (self.paid_by or "").casefold() == CASH_ON_DELIVERY and not edit.paid_later:
+            raise CommandRefused(
+                "no parcel can collect this difference; collect it in another way, or submit a separate order",
+                field="paid_by",
+            )
         if edit.due and not has_second_payment:
             due = Text(Money(amount=edit.due, currency=total.currency))
             charge = "give a payment token for that amount or " if context.policy.has_gateway else ""

@@ -152,8 +152,12 @@ class CollectPayment(OrderCommand):
 
     def _record_awaited(self, view: OrderView, context: CommandContext) -> Changes:
         awaited = balance(view).awaited
-        receipts = {receipt.amount.amount for receipt in view.process.receipts}
-        repeats_receipt = receipts and not awaited and self.amount in {None, *receipts}
+        receipts = view.process.receipts
+        if self.amount and self.amount <= awaited_payment.most_receivable(view):
+            # An equal amount after a cancellation is the next installment, although the order no longer awaits it.
+            cancellations = context.recorded(orders.LinesCancelled)
+            receipts = tuple(receipt for receipt in receipts if all(event.at <= receipt.at for event in cancellations))
+        repeats_receipt = not awaited and any(self.amount in {None, receipt.amount.amount} for receipt in receipts)
         repeats_settlement = view.payment.settled and self.amount in {None, view.payment.collected_elsewhere}
         repeats_other = (repeats_settlement or self._repeats_payment(context)) and self.amount != awaited
         if repeats_receipt or repeats_other:

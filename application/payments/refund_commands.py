@@ -21,6 +21,7 @@ from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import EarlierRefundsDecided, OrderView, OutsideRefundApproved, OutsideRefundWithdrawn
 from orderwright.domain.process.core.context import Changes, on_payment
 from orderwright.domain.process.payments import cash_on_delivery, lost_refunds, refund_decisions, refunds
+from orderwright.domain.process.payments.amount_due import is_held_for_transfer, release_if_nothing_due
 from orderwright.domain.process.payments.approved_refunds import ApprovedRefund, next_number, refunds_by_number
 from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, ask, open_questions
 from orderwright.domain.process.payments.refund_limits import order_limit
@@ -92,7 +93,10 @@ class RefundOrder(OrderCommand):
             note=context.encrypt(view, self.note),
             at=context.now,
         )
-        return refunds.approve_refund(view, request)
+        changes = refunds.approve_refund(view, request)
+        if changes and is_held_for_transfer(view):  # the refund lowers the amount that the order waits for
+            changes += release_if_nothing_due(Transition.of(view, changes).after, context.now)
+        return changes
 
     def status(self, change: Transition) -> Status:
         """Without events, the request is a duplicate: the gateway paid it before a database restore."""

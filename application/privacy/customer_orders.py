@@ -20,6 +20,7 @@ from orderwright.domain.personal import Person, normalize_email
 from orderwright.domain.process import Policy, react
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.awaited_payment import question_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.returns.found_parcels import owed_for_cancellation
 from orderwright.domain.streams import order_stream
@@ -150,7 +151,7 @@ class OrderReader:
 def obligations(view: OrderView) -> Iterator[str]:
     """Yield the reasons why a closed order still needs the customer's data."""
     name = _name(view)
-    if owed := money_owed(view):
+    if owed := [*money_owed(view), *question_items(view)]:
         yield from (f"{name}: {item.problem}. {item.action} ({item.command})" for item in owed)
     elif any(share.is_owed() for refund in view.payment.refunds.values() for share in refund.shares.values()):
         yield f"{name} has a refund in progress"

@@ -27,6 +27,7 @@ from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order
+from orderwright.domain.process.payments.cash_on_delivery import report_unpaid_replacement
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
@@ -332,6 +333,9 @@ class RecordDelivery(OrderCommand):
     def validate(self) -> dict[str, object]:
         return {"parcel": positive(self.parcel, "parcel"), "outcome": one_of(DeliveryOutcome, self.outcome, "outcome")}
 
+    def linked_orders(self, view: OrderView) -> set[str]:
+        return {view.paid_order_id()} if view.returns.link and view.placed.cash_on_delivery else set()
+
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.parcel not in view.fulfillments:
             raise CommandRefused(
@@ -342,6 +346,9 @@ class RecordDelivery(OrderCommand):
         changes = tuple(change for part in view.same_box(self.parcel) for change in self._record(view, part, context))
         recorded = Transition.of(view, changes).after
         holds = found_parcels.hold_unneeded_replacements(view, recorded, context.linked, context.actor, context.now)
+        paid = context.linked.get(view.paid_order_id())
+        if changes and paid and view.order_id in paid.process.unpaid_replacements:  # it may have collected after all
+            changes += report_unpaid_replacement(recorded, paid, context.now)
         return changes + holds
 
     def notice(self, after: OrderView) -> str:

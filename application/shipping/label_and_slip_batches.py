@@ -35,7 +35,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Document
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.amount_due import still_to_pay
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.printouts import is_printed
@@ -253,7 +253,7 @@ class PrintBatchBuilder:
 
     def _open_invoice(self, view: OrderView) -> Money | None:
         """Return what is still to pay. A gift's slip has no amount, and cash on delivery is stated per parcel."""
-        awaited = balance(view).awaited
+        awaited = still_to_pay(view)
         if not awaited or view.placed.cash_on_delivery:
             return None
         _, gift_message = order_texts(view, self.pick_list.keys())

@@ -13,7 +13,7 @@ from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments import awaited_payment
+from orderwright.domain.process.payments import awaited_payment, cash_on_delivery, payer
 from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.streams import order_stream
@@ -36,6 +36,14 @@ def due_from_customer(view: OrderView) -> AmountDue | None:
     return amount_due(view) if is_requested and not may_have_paid else None
 
 
+def still_to_pay(view: OrderView) -> int:
+    """Return the awaited amount for the customer's page, emails and slip, or 0 if the customer may have paid it."""
+    if not payer.promised(view.placed) or HoldReason.RECOVERY in view.order.holds or cash_on_delivery.doubt(view):
+        return 0
+    is_known = view.placed.cash_on_delivery or payer.outside_payments(view).is_reported
+    return balance(view).awaited if is_known or awaited_payment.is_confirmed_invoice(view) else 0
+
+
 def due_before_shipping(view: OrderView) -> Money | None:
     """Return the amount that `record_payment` accepts. If all goods have shipped, `unpaid_parcels.py` applies."""
     due = amount_due(view)
@@ -54,7 +62,7 @@ def recordable_payment(view: OrderView) -> Money | None:
     if not limit:
         return None
     amount = awaited_payment.invoice_in_question(view) or balance(view).awaited
-    if not (amount or view.process.receipts):  # a transfer can still arrive for a cancelled order
+    if not amount and (view.order.closed == "cancelled" or not view.process.receipts):  # a transfer can still arrive
         amount = limit
     return view.money(amount) if amount else None
 

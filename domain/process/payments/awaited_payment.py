@@ -14,7 +14,7 @@ from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.streams import process_stream
 from orderwright.domain.text import Text
 
-_INVOICE_KEY = "invoice-"  # followed by the amount by which the invoice has fallen
+_INVOICE_KEY = "invoice-"  # followed by the sum of all amounts by which the invoice has fallen
 
 
 def most_receivable(view: OrderView) -> int:
@@ -54,7 +54,7 @@ def invoice_in_question(view: OrderView) -> int:
     if not payments.invoiced or payments.is_reported or view.process.receipts or is_known_unpaid:
         return 0
     keys = [key.removeprefix(_INVOICE_KEY) for key in view.process.dismissed if key.startswith(_INVOICE_KEY)]
-    answered = max(map(int, keys), default=0)
+    answered = max(0, max(map(int, keys), default=0) - _raised_again(view))
     return payments.invoiced - answered if outside_account(view).unconfirmed > answered else 0
 
 
@@ -70,11 +70,17 @@ def question_items(view: OrderView) -> Iterator[Item]:
         return
     unconfirmed = outside_account(view).unconfirmed
     if invoice := invoice_in_question(view):
-        yield _invoice_item(view, f"{_INVOICE_KEY}{unconfirmed}", invoice)
+        yield _invoice_item(view, f"{_INVOICE_KEY}{unconfirmed + _raised_again(view)}", invoice)
     elif unconfirmed and view.placed.cash_on_delivery:
         for number, amount in parcel_cash.shares(view).items():
             if amount and number and view.fulfillments[number].handed_over and payer.is_awaited_parcel(view, number):
                 yield _cash_item(view, number, unconfirmed)
+
+
+def _raised_again(view: OrderView) -> int:
+    """Return by how much edits and withdrawn refunds have reversed earlier reductions of the price."""
+    added = sum(max(0, edit.increase - edit.request.due) for edit in view.order.edits if edit.applied_at)
+    return added + sum(event.amount.amount for event in view.process.outside_withdrawals)
 
 
 def _invoice_item(view: OrderView, key: str, invoice: int) -> Item:

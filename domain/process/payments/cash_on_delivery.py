@@ -17,7 +17,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import parcel_cash, payer
 from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.shops.changes import was_imported_unpaid
-from orderwright.domain.returns import ReturnSettled
+from orderwright.domain.returns import ParcelProblem, ReturnSettled
 from orderwright.domain.streams import process_stream
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units, by_line
@@ -58,7 +58,7 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
     if not placed.cash_on_delivery:
         is_recorded = view.process.receipts and not outside_account(view).awaited
         return None if is_recorded else PaymentOnDelivery(kind="unpaid")
-    if reason := _doubt(view):
+    if reason := doubt(view):
         return PaymentOnDelivery(kind="check", reason=reason)
     amount = parcel_cash.shares(view, {number: by_line(units)}).get(number)
     return PaymentOnDelivery(kind="collect", amount=view.money(amount)) if amount else None
@@ -66,7 +66,7 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
 
 def due_for_parcel(view: OrderView, number: int) -> int:
     """Return what a parcel collects, also after it has left. The result is 0 if the amount is in doubt."""
-    if not view.placed.cash_on_delivery or _doubt(view) or payer.has_replaced_cash(view):
+    if not view.placed.cash_on_delivery or doubt(view) or payer.has_replaced_cash(view):
         return 0
     return parcel_cash.shares(view).get(number, 0)
 
@@ -97,7 +97,7 @@ def due_for_replacement(view: OrderView, number: int, settled: ReturnSettled | N
     """Return what the replacement for claim `number` collects, or 0 if that is in doubt. Pass a new settlement too."""
     item = view.returns.by_number[number]
     settled = settled or item.settlement
-    if not (settled and item.claim and view.placed.cash_on_delivery) or _doubt(view):
+    if not (settled and item.claim and view.placed.cash_on_delivery) or doubt(view):
         return 0
     is_unpaid = not item.claim.parcel or payer.is_unpaid_parcel(view, item.claim.parcel)
     return cash_for_replacement(view, settled) if is_unpaid else 0
@@ -110,7 +110,8 @@ def report_unpaid_replacement(view: OrderView, paid: OrderView, now: datetime) -
     cancelled = by_line(view.order.cancelled) - parcel_cash.reshipped_units(view, parcel_cash.NO_PARCEL)
     amount = parcel_cash.price(view, cancelled) + sum(payer.unpaid_cash(view).values())
     for number in view.fulfillments:  # a claim for some units does not record the parcel as undelivered
-        if payer.is_awaited_parcel(view, number):
+        is_refused = any(item.reason == ParcelProblem.RETURNED for item in parcel_cash.claims(view, number))
+        if is_refused and payer.is_awaited_parcel(view, number):  # a parcel that only lacks units collects all its cash
             amount += parcel_cash.price(view, view.returns.claimed(number) - parcel_cash.reshipped_units(view, number))
     if amount == paid.process.unpaid_replacements.get(view.order_id, 0):
         return ()
@@ -149,7 +150,7 @@ def require_collected(view: OrderView, quantities: Counter[int], refundable: Cou
     )
 
 
-def _doubt(view: OrderView) -> str:
+def doubt(view: OrderView) -> str:
     """Return why the order's own prices may not be what the customer owes, or an empty string."""
     if view.returns.link and not view.returns.link.to_collect:
         return "this replaces a cash on delivery parcel that was not delivered"

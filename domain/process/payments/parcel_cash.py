@@ -28,9 +28,11 @@ def shares(view: OrderView, contents: Mapping[int, Counter[int]] | None = None) 
 
     for receipt in view.process.receipts:
         rest = receipt.instead_of_cash
-        for number, amount in amounts.items():
+        # A carrier can have remitted only the cash of parcels that had left, so those come first.
+        left = {n for n, parcel in view.fulfillments.items() if parcel.left_at and parcel.left_at < receipt.at}
+        for number in sorted(amounts, key=lambda number: number not in left):
             if number not in receipt.ended_parcels:
-                covered = min(rest, amount)
+                covered = min(rest, amounts[number])
                 amounts[number] -= covered
                 rest -= covered
     return amounts

@@ -26,6 +26,9 @@ from orderwright.domain.process.payments.capture_amounts import gross_value, pai
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
 from orderwright.domain.values import by_line
 
+CASH_ON_DELIVERY = "cash on delivery"
+"""The means of payment with which an edit asks the carrier to collect the difference."""
+
 MAY_SHOW_PAYMENT = frozenset({ShopChange.EDITED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED})
 """The changes after which the customer may have paid in the shop. An import reports a payment as an edit."""
 
@@ -95,7 +98,7 @@ def joins_promise(view: OrderView, paid_by: str | None) -> bool:
     if read := view.process.shop.last_read:
         return read.is_unpaid and bool(placed.cash_on_delivery) and paid_by == placed.shop
     if placed.cash_on_delivery:
-        return paid_by is None or paid_by.casefold() in {"cash on delivery", promised_first(placed)[0].by.casefold()}
+        return paid_by is None or paid_by.casefold() in {CASH_ON_DELIVERY, promised_first(placed)[0].by.casefold()}
     names = {part.by.casefold() for part in placed.settled if part.paid_later}
     return bool(names) and (paid_by is None or paid_by.casefold() in names)
 

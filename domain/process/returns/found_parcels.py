@@ -37,6 +37,9 @@ def is_refunded(view: OrderView, parcel: int) -> bool:
     # A refund that consisted only of uncollected cash gave nothing back, and the parcel has now collected that cash.
     own = [credit for credit in view.returns.credits if credit.order_id == view.order_id]
     only_cash = {credit.number for credit in own if withheld(view, credit) and not credit.amount.amount}
+    if view.returns.link and view.placed.cash_on_delivery:  # the paid order has the credits of its replacements
+        settlements = [item.settlement for item in claims if item.settlement]
+        only_cash = {settled.number for settled in settlements if settled.refunded == view.money(0)}
     claims = [item for item in claims if item.opened.number not in only_cash]
     by_claim = any(_has_refund(item) and _has_arrived(view, item) for item in claims)
     return by_claim or refund_coverage.was_refunded_while_missing(view, parcel)

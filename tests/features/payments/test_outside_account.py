@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.privacy.customer_orders import obligations
 from orderwright.application.reports.sales import sales_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
@@ -121,3 +122,30 @@ def test_the_refund_of_an_unpaid_import_changes_the_sales_only_once_staff_answer
     assert [row.total * 100 for row in sales_rows(shop.store, ALL_DAYS)] == [TOTAL]
     answer(shop, has_paid=False)
     assert [row.total * 100 for row in sales_rows(shop.store, ALL_DAYS)] == [TOTAL, -3000]
+
+
+def test_the_customers_data_is_kept_until_staff_say_whether_the_invoice_was_paid(shop):
+    invoice(shop)
+    shop.do(c.CancelOrder("o1"))
+    assert list(obligations(shop.view("o1")))
+    answer(shop, has_paid=False)
+    assert not list(obligations(shop.view("o1")))
+
+
+@pytest.mark.parametrize(
+    ("reduction", "reversal"),
+    [
+        (c.CancelOrder("o1", lines={2: 1}), c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=2000)])),
+        (c.RefundOrder("o1", amount=2000), c.WithdrawRefund("o1", number=1)),
+    ],
+)
+def test_staff_are_asked_again_about_an_invoice_that_rose_after_their_answer(shop, reduction, reversal):
+    invoice(shop)
+    shop.do(reduction)
+    answer(shop, has_paid=False)
+    shop.do(reversal)
+    assert not [key for key in shop.items() if key.startswith("invoice")]
+    shop.ship()
+    take_back(shop, {1: 1})
+    answer(shop, has_paid=True)
+    assert awaited_and_owed(shop) == (0, 1000)

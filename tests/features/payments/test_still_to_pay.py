@@ -12,6 +12,7 @@ from orderwright.application.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.amount_due import recordable_payment, still_to_pay
 from orderwright.entrypoints.web.dashboard.display_text import payment_badge
 from tests.kit.emails import mail_server_of, text_of
 from tests.kit.orders import order_document
@@ -134,6 +135,7 @@ def test_a_restore_that_lost_the_transfer_does_not_cancel_the_order(shop):
     pay(shop)
     shop.restore(backup)
     assert "may have paid" in shop.recover()["o1"][1]
+    assert not still_to_pay(shop.view("o1"))
     shop.advance(days=4)
     assert not shop.view("o1").order.cancelled
 
@@ -208,3 +210,30 @@ def test_a_replacement_is_called_free_only_if_the_cash_was_collected(shop, inbox
 def test_contradictory_payment_terms_are_refused(terms, reason):
     with pytest.raises(CommandRefused, match=reason):
         parse_order(json.dumps(order_document("o1", CUPS, POT, shipping=390, **terms)).encode())
+
+
+def test_the_customer_of_an_unpaid_import_is_not_asked_for_money_that_the_shop_may_have(shop, inbox):
+    place(shop, {"settled": [{"by": "Shop (unpaid at import)", "amount": 4390}]})
+    shop.ship()
+    assert "to pay" not in email(inbox, "on its way")
+    pay(shop, 4000)
+    assert still_to_pay(shop.view("o1")) == 390
+
+
+def test_an_equal_installment_after_the_deadline_is_owed_too(shop):
+    place(shop, TRANSFER)
+    pay(shop, 1000)
+    shop.advance(days=4)
+    assert recordable_payment(shop.view("o1"))
+    for _ in range(2):
+        pay(shop, 1000)
+        assert money(shop).owed == 2000
+
+
+@pytest.mark.parametrize("paid", [0, 4000])
+def test_waiving_the_rest_of_a_transfer_ships_the_order_unless_nothing_was_paid(shop, paid):
+    place(shop, TRANSFER)
+    if paid:
+        pay(shop, paid)
+    shop.do(c.RefundOrder("o1", amount=4390 - paid))
+    assert bool(shop.holds()) == (not paid)

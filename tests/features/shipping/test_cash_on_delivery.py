@@ -481,6 +481,46 @@ def test_a_refused_replacement_leaves_no_sale(shop, resolution):
     assert (sales(shop), balance(shop.view("o1")).paid, awaited(shop, "third")) == ([0, 0, 0, 0], 0, 0)
 
 
+def reship_refused_parcel(shop):
+    shop.fill(cup=6, pot=2)
+    order(shop)
+    shop.ship(outcome="returned")
+    shop.do(c.ResolveParcel("o1", resolution="replace", replacement_id="again"))
+    shop.do(c.ShipParcel("again"))
+
+
+def test_a_refunded_replacement_that_arrives_and_collects_its_cash_is_an_ordinary_sale(shop):
+    reship_refused_parcel(shop)
+    shop.do(c.ResolveParcel("again", problem="lost", resolution="refund", shipping=True))
+    shop.do(c.RecordDelivery("again", parcel=1, outcome="delivered", correct=True))
+    assert (shop.items("again"), paid_and_owed(shop)) == ([], (TOTAL, 0))
+    assert sales(shop) == [TOTAL, 4000, SHIPPING, TOTAL]
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_an_item_that_a_replacement_lacked_is_owed_whenever_the_delivery_is_recorded(shop, step):
+    reship_refused_parcel(shop)
+    claim = c.ResolveParcel("again", problem="lost", lines={2: 1}, resolution="refund")
+    for command in [claim, c.RecordDelivery("again", parcel=1, outcome="delivered")][::step]:
+        shop.do(command)
+    assert paid_and_owed(shop) == (TOTAL, 3000)
+
+
+def test_the_remittance_for_the_second_parcel_does_not_lower_the_first(shop):
+    split_order(shop)
+    shop.do(c.ShipParcel("o1", parcel=2))
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=3000))
+    assert to_collect(shop)[1] == TOTAL - 3000
+
+
+def test_an_edit_is_refused_if_no_parcel_would_collect_its_cash(shop):
+    split_order(shop)
+    cup = [c.NewLine(sku="cup", quantity=1, amount=400)]
+    shop.do(c.EditOrder("o1", add=cup, payment="tok_visa"))
+    with pytest.raises(CommandRefused, match="no parcel can collect"):
+        shop.do(c.EditOrder("o1", add=cup, paid_by="Cash on delivery"))
+
+
 def test_the_refund_of_a_replacement_from_an_earlier_release_has_the_same_balance(shop):
     shop.fill(cup=6, pot=2)
     order(shop, gift_card=700)
