@@ -66,7 +66,8 @@ def is_confirmed_invoice(view: OrderView) -> bool:
 
 def question_items(view: OrderView) -> Iterator[Item]:
     """Ask whether promised money has arrived, if the shop would then owe some of it."""
-    if not (view.placed.settled and most_receivable(view)):
+    reshipped = payer.reshipped_cash(view)
+    if not (reshipped or (view.placed.settled and most_receivable(view))):
         return
     unconfirmed = outside_account(view).unconfirmed
     if invoice := invoice_in_question(view):
@@ -75,6 +76,8 @@ def question_items(view: OrderView) -> Iterator[Item]:
         for number, amount in parcel_cash.shares(view).items():
             if amount and number and view.fulfillments[number].handed_over and payer.is_awaited_parcel(view, number):
                 yield _cash_item(view, number, unconfirmed)
+        for key, cash in reshipped.items():
+            yield _reshipped_item(view, key, cash, unconfirmed)
 
 
 def _raised_again(view: OrderView) -> int:
@@ -109,4 +112,17 @@ def _cash_item(view: OrderView, number: int, refund: int) -> Item:
         action="Do not repay it yet. Update the parcel's delivery status when you know it.",
         actions=tuple(Action(name, view.order_id, parcel=number) for name in outcomes),
         amount=view.money(refund),
+    )
+
+
+def _reshipped_item(view: OrderView, key: str, cash: int, refund: int) -> Item:
+    amount = view.money(refund)
+    return Item(
+        kind=Kind.PAYMENT_CHECK,
+        key=key,
+        tag="refund awaits cash",
+        problem=Text("A refund of ", amount, " is owed only if the replacement collects ", view.money(cash)),
+        action="Do not repay it yet. Once the replacement is delivered, dismiss this item, which lists what you owe.",
+        actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
+        amount=amount,
     )

@@ -8,7 +8,7 @@
 | A connected shop | When the shop says so |
 
 The cash of a reshipped parcel is awaited on the replacement order. The original order counts it as received, until
-`ReplacementUnpaid` says otherwise. Amounts are in minor units.
+`ReplacementUnpaid` says otherwise, but owes none of it while it is `reshipped_cash`. Amounts are in minor units.
 """
 
 from collections import Counter
@@ -41,6 +41,7 @@ class OutsidePayments(Struct, frozen=True, kw_only=True):
     unexplained: int = 0  # the part of `returned` that repaid no known debt
     invoiced: int = 0  # promised and not received; the customer pays less if the price falls
     on_delivery: int = 0  # what the parcels that have not arrived yet will collect
+    reshipped: int = 0  # the part of `received` that replacements may not have collected yet
     uncollectible: int = 0  # what lost and refused parcels were to collect, unless an approved refund includes it
     is_reported: bool = False  # the payer reports its payments, so staff record none
     is_due: bool = False  # the payer reports that it has yet to collect anything
@@ -70,6 +71,7 @@ def outside_payments(view: OrderView) -> OutsidePayments:
         returned=view.process.settled.get("outside", 0),
         invoiced=invoice - for_invoice,
         on_delivery=on_delivery,
+        reshipped=sum(reshipped_cash(view).values()),
         uncollectible=sum(unpaid_cash(view).values()) - _cash_in_refunds(view),
     )
 
@@ -217,6 +219,24 @@ def unpaid_cash(view: OrderView) -> dict[int, int]:
             by_replacements -= failed_again
             unpaid[number] = amount - passed_on + failed_again
     return {number: amount for number, amount in unpaid.items() if amount}
+
+
+def reshipped_cash(view: OrderView) -> dict[str, int]:
+    """Return each parcel's cash that replacements may still have to collect, by the key of the item that asks about it.
+
+    This order does not see their deliveries. It relies on the answer, or on a refund of goods that they delivered.
+    """
+    if view.returns.link or view.process.shop.last_read or not view.placed.cash_on_delivery:
+        return {}
+    arrived = {credit.order_id for credit in view.returns.credits if not parcel_cash.withheld(view, credit)}
+    amounts = {}
+    for number in view.fulfillments:
+        settlements = [item.settlement for item in parcel_cash.claims(view, number) if item.settlement]
+        replacements = {settled.replacement_id for settled in settlements if settled.replacement_id}
+        key = f"reshipped-{number}-{len(replacements)}"
+        if replacements - arrived and is_unpaid_parcel(view, number) and key not in view.process.dismissed:
+            amounts[key] = parcel_cash.shares(view).get(number, 0) - unpaid_cash(view).get(number, 0)
+    return {key: amount for key, amount in amounts.items() if amount}
 
 
 def cash_to_withhold(view: OrderView) -> int:

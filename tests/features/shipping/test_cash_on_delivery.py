@@ -489,6 +489,20 @@ def reship_refused_parcel(shop):
     shop.do(c.ShipParcel("again"))
 
 
+@pytest.mark.parametrize("outcome", ["delivered", "returned"])
+def test_a_refund_is_owed_only_once_the_replacement_has_collected_its_cash(shop, outcome):
+    reship_refused_parcel(shop)
+    shop.do(c.RefundOrder("o1", amount=130))
+    assert (shop.items(), paid_and_owed(shop)) == (["reshipped-1-1"], (TOTAL, 0))
+    shop.do(c.RecordDelivery("again", parcel=1, outcome=outcome))
+    if outcome == "delivered":
+        shop.do(c.DismissItem("o1", item="reshipped-1-1", note="delivered"))
+        assert (shop.items(), paid_and_owed(shop)) == (["outside-130"], (TOTAL, 130))
+    else:
+        shop.do(c.ResolveParcel("again", resolution="none", restock=True))
+        assert (shop.items(), paid_and_owed(shop)) == ([], (0, 0))
+
+
 def test_a_refunded_replacement_that_arrives_and_collects_its_cash_is_an_ordinary_sale(shop):
     reship_refused_parcel(shop)
     shop.do(c.ResolveParcel("again", problem="lost", resolution="refund", shipping=True))

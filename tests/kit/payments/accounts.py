@@ -6,7 +6,7 @@ carrier collects what the slip says, and staff repay what the list says, so a wr
 
 Each assertion message starts with the name of the property:
 
-- holds: the shop never owes more than it holds, except for cash that a replacement has yet to collect.
+- holds: the shop never owes more than it holds.
 - lapsed: what the shop holds beyond the price is listed as owed.
 - balance: the customer is asked for exactly the rest of the price.
 - slip: each parcel states its cash on delivery, which never exceeds the rest of the price.
@@ -319,6 +319,7 @@ class Account:
         getattr(self, name)(*arguments)
         if self.shop.store.head() != head:
             self._answer_about_the_invoice()
+            self._confirm_reshipped_cash()
             self._check()
 
     def finish(self):
@@ -354,7 +355,7 @@ class Account:
         state = f"{held} held and {listed} listed as owed, at a price of {self.price()}"
         self.trace(f"    {state}; items: {self.shop.items()}")
         assert not self.shop.dead_letters(), f"dead letter: {self.shop.dead_letters()}"
-        assert listed <= held + self._reshipped_cash(), f"holds: {state}"
+        assert listed <= held, f"holds: {state}"
         assert held + self.unrecorded - listed <= self.price(), f"lapsed: {state}"
         is_announced = any(template == "refunded" for template, _ in self.shop.emails())
         assert not is_announced or self.repaid or self.gateway.refunded(ORDER), f"email: {state}"
@@ -373,6 +374,11 @@ class Account:
                 self._record_payment(self.unrecorded)
             elif key.startswith("invoice-"):
                 self._do(c.DismissItem(ORDER, item=key, note="not paid"))
+
+    def _confirm_reshipped_cash(self):
+        for key in self.shop.items():
+            if key.startswith("reshipped-") and key in self.shop.items() and not self._reshipped_cash():
+                self._do(c.DismissItem(ORDER, item=key, note="delivered"))
 
     def _record_payment(self, amount):
         self._do(c.CollectPayment(ORDER, how="elsewhere", amount=amount))
