@@ -209,10 +209,14 @@ class DecideRefund(OrderCommand):
         asked = self._question(change.before)
         rest = asked.due - ask(change.before, asked.question, self.earlier_refunds, due=asked.due)
         approved = total_of([event.total() for event in change.find(payments.RefundPromised)])
+        at_gateway = 0 if asked.outside_refund else rest
+        if asked.number:
+            at_gateway = min(rest, change.before.payment.refunds[asked.number].amount())
         return Effect(
             withdrawn=total_of([event.amount for event in _withdrawals(change)]),
-            refunded=approved or money_or_none(change.before, rest),
-            refund_number=asked.number or None,
+            refunded=approved or money_or_none(change.before, at_gateway),
+            owed=money_or_none(change.before, rest - at_gateway),
+            refund_number=asked.number or asked.outside_refund or None,
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:

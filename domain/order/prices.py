@@ -69,6 +69,7 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     currency: str = ""
     return_fee: Money | None = None
     outside_refund: Money | None = None  # the part of a refund that the shop pays outside the gateway
+    repaid_by_choice: bool = False  # staff chose how to repay, as with store credit, so no bank may be involved
     refunds_difference: bool = False  # the customer has paid more than the total after a cancellation or an edit
     approval: Literal["", "may_wait", "is_unsent"] = ""
     latest_person: Sealed | None = None  # the worker takes the current email address, phone and `ship_to` from it

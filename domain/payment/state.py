@@ -162,6 +162,8 @@ class Refund(Struct, frozen=True, kw_only=True):
     def repeated(self) -> int:
         """Return the part of `may_repeat` that staff have confirmed, by withdrawing the refund before it was sent."""
         withdrawn = [share for share in self.shares.values() if share.state == "withdrawn" and not share.tries]
+        if len(withdrawn) == len(self.shares):  # `may_repeat` can include money that is owed outside the gateway
+            return self.may_repeat
         return min(self.may_repeat, sum(share.amount.amount for share in withdrawn))
 
 

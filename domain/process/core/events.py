@@ -234,7 +234,8 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
 
     This happens if the customer paid by gift card or through a marketplace, for example. `units` and `shipping` are
     what the whole refund covers. `refund` is the number of the accompanying gateway refund, or 0 if there is none.
-    `by_choice` means that staff chose to repay it themselves, for example as store credit.
+    `by_choice` means that staff chose to repay it themselves, for example as store credit. `by_amount` means that they
+    entered an amount, as opposed to refunding goods or everything.
     """
 
     SCHEMA = 2
@@ -248,6 +249,7 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
     note: Note
     at: datetime
     by_choice: bool = False
+    by_amount: bool = False
 
     def _summary(self) -> str:
         return Text(self.amount, f" to be refunded outside the gateway, reason {self.reason}")

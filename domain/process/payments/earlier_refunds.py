@@ -8,6 +8,7 @@ a person knows. Each path describes that money in a `Question`, and `ask` turns 
 | Staff refund goods, or settle a return or a claim | The command is refused until it has an answer |
 | A refund at the provider becomes known while a refund is unsent | The refund waits, and `open_questions` lists it |
 | A refund by amount resembles the refund for cancelled goods | The later one waits, and `open_questions` lists it |
+| The same happens outside the gateway | `open_questions` lists it while money is owed |
 | A refund at the provider has reduced the refund for cancelled goods | `open_questions` lists the amount |
 
 `EarlierRefundsDecided` records the answer. A waiting refund is a dead letter, so its retry also means "ignore". Amounts
@@ -71,7 +72,8 @@ class OpenQuestion(Struct, frozen=True, kw_only=True):
     key: str
     question: Question
     due: int
-    number: int = 0  # the waiting refund, or 0 if a cancellation has already deducted the money
+    number: int = 0  # the waiting refund, or 0 if none waits at the gateway
+    outside_refund: int = 0  # the earlier refund, if a deduction makes its outside part count for cancelled goods
 
 
 def ask(view: OrderView, question: Question, answer: EarlierRefunds | None, *, due: int = 0) -> int:
@@ -117,7 +119,7 @@ def about_goods(view: OrderView) -> Question:
     return Question(amount=unitemized(view), in_shop=refunded_in_shop(view))
 
 
-def about_amount(view: OrderView, amount: int, reason: RefundReason) -> Question:
+def about_amount(view: OrderView, amount: int, reason: str) -> Question:
     """Return the question for a refund by amount, which arises only if it resembles that for cancelled goods."""
     if amount <= 0 or reason not in {RefundReason.NOT_SENT, RefundReason.GOODWILL}:
         return Question()
@@ -137,6 +139,30 @@ def open_questions(view: OrderView) -> Iterator[OpenQuestion]:
             yield waiting
     if deducted := _about_cancellations(view):
         yield deducted
+    if owed := about_money_owed(view):
+        yield owed
+
+
+def about_money_owed(view: OrderView) -> OpenQuestion | None:
+    """Ask about a refund by amount outside the gateway that resembles the price of goods that were cancelled later."""
+    if not (view.order.cancelled and view.process.outside_refunds):
+        return None
+    account = outside_account(view)
+    if account.transferred:  # the gateway pays for the cancelled goods, so `about_automatic_refund` asks
+        return None
+    answers = {each.item: each for each in view.process.refund_decisions if each.item.startswith("cancelled-")}
+    deducted = sum(each.amount.amount for each in answers.values() if each.answer is EarlierRefunds.DEDUCT)
+    limit = min(account.unsent, refunded_by_amount(view), sum(_for_cancelled_goods(view)) - deducted)
+    for refund in approved_refunds(view):
+        key = f"cancelled-{refund.number}"
+        is_answered = key in answers or any(each.amount.amount for each in refund.decisions)
+        amount = min(refund.outside, limit)
+        if amount <= 0 or not refund.is_outside_by_amount or is_answered or key in view.process.dismissed:
+            continue
+        if about_amount(view, refund.amount, refund.reason):
+            question = Question(amount=amount)
+            return OpenQuestion(key=key, question=question, due=account.unsent, outside_refund=refund.number)
+    return None
 
 
 def about_waiting_refund(view: OrderView, number: int) -> OpenQuestion | None:
@@ -152,6 +178,9 @@ def about_waiting_refund(view: OrderView, number: int) -> OpenQuestion | None:
     else:
         question = Question(amount=at_provider + refund.may_repeat)
     due = refund.amount_in("owed", "refused", "bounced")
+    if refund.automatic and refund.may_repeat and view.placed.settled:  # what the gateway cannot pay is owed outside
+        gateway = gateway_account(view)
+        due += max(0, surplus_funds(view, gateway, values.value_not_cancelled(view).amount) - max(0, gateway.held))
     return OpenQuestion(key=f"refund-{number}", question=question, due=due, number=number)
 
 
@@ -201,7 +230,7 @@ def _about_cancellations(view: OrderView) -> OpenQuestion | None:
         return None
     total = _deducted_from_cancellations(view)
     key = f"deducted-{total}"
-    answered = [each for each in view.process.refund_decisions if each.item and not each.number]
+    answered = [each for each in view.process.refund_decisions if each.item.startswith("deducted-")]
     amount = total - sum(decision.amount.amount for decision in answered)
     if amount <= 0 or key in view.process.dismissed:
         return None
@@ -250,7 +279,7 @@ def undeducted_refunds(view: OrderView) -> int:
 def refunded_by_amount(view: OrderView) -> int:
     """Return what staff or a connected shop refunded without naming goods, and nothing has deducted."""
     gateway = gateway_account(view)
-    total = max(0, reductions_by_amount(view, gateway.received - gateway.unexplained))
+    total = max(-gateway.transferred, reductions_by_amount(view, gateway.received - gateway.unexplained))
     total += sum(item.outside for item in approved_refunds(view) if not (item.units or item.shipping))
     total += view.process.settled.get("external_refund", 0)  # failed at the provider, then paid in another way
     total += view.process.shop.unexplained_refunds()

@@ -13,7 +13,9 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, C
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import MISSING, ORDER_MISSING
+from orderwright.domain.process.payments.approved_refunds import approved_refunds, unpaid_outside
 from orderwright.domain.process.payments.balance import balance, outside_account
+from orderwright.domain.process.payments.earlier_refunds import open_questions, refunded_at_provider
 from orderwright.domain.process.payments.owed_goods import owed_goods
 from orderwright.domain.process.payments.refund_attention import unpaid_refund_items, wait_for_payment
 from orderwright.domain.process.payments.refund_limits import refund_limit
@@ -48,7 +50,9 @@ def money_owed(view: OrderView) -> list[Item]:
             ways.append("elsewhere")
         means = "" if read or not ways else f" (paid {' and '.join(ways)})"
         cause = f"to the customer{means} after a cancellation or refund"
-        items += _debt_item(view, "outside", outside, cause, _outside_advice(view))
+        items += _debt_item(
+            view, "outside", outside, cause, Text(*_checks_before_repaying(view), _outside_advice(view))
+        )
     return items
 
 
@@ -79,7 +83,29 @@ def _refunding_item(view: OrderView, owed: int) -> Item:
     )
 
 
-def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case per state
+def _owed_by_choice(view: OrderView) -> int:
+    """Return the unpaid refunds that staff chose to repay themselves."""
+    unpaid = unpaid_outside(view)
+    return sum(unpaid[refund.number] for refund in approved_refunds(view) if refund.outside_gateway)
+
+
+def _checks_before_repaying(view: OrderView) -> Iterator[str]:
+    if any(asked.number or asked.outside_refund for asked in open_questions(view)):
+        yield "First decide whether to deduct or ignore the earlier refund, because that can lower this amount. "
+    by_choice = _owed_by_choice(view)
+    if not by_choice:
+        return
+    if view.payment.has_open_dispute():
+        yield "Give nothing back that a dispute may return. "
+    if returned := refunded_at_provider(view):
+        yield Text(
+            view.money(returned), " went back at the provider; if that was for the same goods, withdraw your refund. "
+        )
+    if by_choice < outside_account(view).unsent:
+        yield Text("You chose to repay ", view.money(by_choice), " of it yourself, for example as store credit. ")
+
+
+def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per state
     """Return how to pay back money that was not paid through the gateway. A shop may have refunded some of it."""
     shop = view.process.shop
     if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
@@ -91,6 +117,9 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911 - one case p
             "status and resolve it. Wait until any replacement has collected its cash. Repay what is still listed, "
             "then record it as settled."
         )
+    is_shop_in_doubt = shop.conflicts or (shop.last_read and shop.last_read.refund_status)
+    if _owed_by_choice(view) >= outside_account(view).unsent and not is_shop_in_doubt:
+        return "Repay it yourself, for example as store credit, then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
     if shop.unresolved(MISSING):

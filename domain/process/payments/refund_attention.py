@@ -71,7 +71,7 @@ def unpaid_refund_items(view: OrderView) -> Iterator[Item]:
 
 
 def deducted_refund_items(view: OrderView) -> Iterator[Item]:
-    """Yield the question about earlier refunds for which no refund waits."""
+    """Yield the questions about earlier refunds for which no refund waits."""
     return (_question_item(view, asked) for asked in open_questions(view) if not asked.number)
 
 
@@ -115,11 +115,15 @@ def _question_item(view: OrderView, asked: OpenQuestion) -> Item:
         due,
         ".",
     )
-    if asked.number:
+    if asked.number:  # another item lists the part that is owed outside the gateway
+        due = view.money(min(asked.due, view.payment.refunds[asked.number].amount()))
         earlier = asked.question.describe(view) or "money that already counts toward other goods"
         problem = Text(
             f"Refund {asked.number} of ", due, " is not sent, because the customer already got back ", earlier
         )
+    elif asked.outside_refund:
+        earlier = asked.question.describe(view)
+        problem = Text(earlier, f" of refund {asked.outside_refund} may be for goods that were cancelled later")
     else:
         problem = Text(due, " of a refund at the provider counts as the refund for cancelled goods")
         advice = Text(advice, " If you have already refunded that amount, dismiss this item.")

@@ -13,7 +13,6 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import earlier_refunds
 from orderwright.domain.process.payments.approved_refunds import (
     ApprovedRefund,
-    deductions,
     next_number,
     refunds_by_number,
     unpaid_outside,
@@ -23,6 +22,7 @@ from orderwright.domain.process.payments.earlier_refunds import OpenQuestion
 from orderwright.domain.process.payments.refund_limits import refund_limit
 from orderwright.domain.process.payments.refunds import RefundRequest, approve_amount, require_known_payment
 from orderwright.domain.returns import EarlierRefunds
+from orderwright.domain.values import by_line
 
 
 def withdraw(view: OrderView, number: int, *, by: str, note: Note, now: datetime) -> Changes:
@@ -41,11 +41,9 @@ def withdraw(view: OrderView, number: int, *, by: str, note: Note, now: datetime
         changes += on_payment(view, payments.SettleRefund(number=number, how="withdrawn", by=by, note=note, at=now))
     unpaid = _unpaid_outside(view, refund) if refund else 0
     is_only_a_deduction = refund is not None and refund.is_fully_deducted and not gateway
-    if unpaid:
+    if refund and unpaid:
         _refuse_if_shop_may_pay(view)
-    is_by_amount = refund is not None and not (refund.units or refund.shipping)
-    if is_by_amount and deductions(view).own and unpaid > earlier_refunds.refunded_by_amount(view):
-        raise CommandRefused(f"a later refund has deducted refund {number}, so the customer is owed it", field="number")
+        _refuse_if_deducted(view, refund, unpaid)
     if unpaid or is_only_a_deduction:
         withdrawn = OutsideRefundWithdrawn(number=number, amount=view.money(unpaid), by=by, note=note, at=now)
         changes += on_process(view, withdrawn)
@@ -73,6 +71,13 @@ def decide(
     decision = EarlierRefundsDecided(
         answer=answer, amount=amount, number=asked.number, item=asked.key, by=by, note=note, at=now
     )
+    if asked.outside_refund:
+        if rest == asked.due:
+            return on_process(view, decision)
+        _refuse_if_shop_may_pay(view)
+        # The refund no longer lowers the price, so any repayment of it counts for the cancelled goods.
+        withdrawn = OutsideRefundWithdrawn(number=asked.outside_refund, amount=amount, by=by, note="", at=now)
+        return on_process(view, withdrawn, decision)
     if not asked.number:
         return _refund_by_amount(view, rest, decision) + on_process(view, decision)
     if rest < asked.due:
@@ -123,6 +128,19 @@ def _unpaid_outside(view: OrderView, refund: ApprovedRefund) -> int:
     if unpaid and any(each.debt == "outside" and each.at >= refund.at for each in view.process.repayments):
         return min(unpaid, balance(view).owed_outside)
     return unpaid
+
+
+def _refuse_if_deducted(view: OrderView, refund: ApprovedRefund, unpaid: int) -> None:
+    if refund.units or refund.shipping:
+        deducted = by_line(units for settled in view.returns.settlements() for units in settled.already_refunded)
+        needed = by_line(refund.units) - earlier_refunds.refunded_by_line(view)
+        is_deducted = not refund.credit and bool(needed & deducted)
+    else:
+        is_deducted = unpaid > earlier_refunds.refunded_by_amount(view)
+    if is_deducted:
+        raise CommandRefused(
+            f"a later refund has deducted refund {refund.number}, so the customer is owed it", field="number"
+        )
 
 
 def _refuse_if_shop_may_pay(view: OrderView) -> None:

@@ -7,6 +7,7 @@ from collections import Counter
 
 from orderwright.domain.payment import Refund, RefundReason
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.approved_refunds import approved_refunds
 from orderwright.domain.process.payments.balance import gateway_account, surplus_funds
 from orderwright.domain.process.payments.capture_amounts import units_not_cancelled, value_not_cancelled
 from orderwright.domain.process.payments.refund_limits import FOR_SHIPPED_GOODS
@@ -19,15 +20,20 @@ _TOLERANCE = 0.25  # staff may take a price without its tax or discount, or roun
 def possibly_paid_by_staff(view: OrderView, due: Money) -> int:
     """Return how much of an automatic refund staff may already have paid. They are asked about each refund once."""
     refunds = view.payment.refunds.values()
-    if not refunds or due.currency != view.placed.total.currency:
+    if not (refunds or view.process.outside_refunds) or due.currency != view.placed.total.currency:
         return 0
     gateway = gateway_account(view)
     surplus = surplus_funds(view, gateway, value_not_cancelled(view).amount)
     asked = [refund.may_repeat for refund in refunds if refund.automatic]
     doubtful = sum(refund.reduction() for refund in refunds if _may_be_for_cancelled(view, refund, {surplus, *asked}))
+    outside = [each for each in approved_refunds(view) if each.is_outside_by_amount]
+    similar = [each.outside for each in outside if _is_similar(view, each.outside, each.reason, {surplus, *asked})]
+    doubtful += min(sum(similar), gateway.transferred)
     doubtful = min(doubtful - sum(asked), gateway.reductions)
-    already_deducted = max(0, surplus - gateway.held)  # a worker refunds no more than the shop holds
-    return max(0, min(due.amount, doubtful - already_deducted))
+    beyond_held = max(0, surplus - gateway.held)  # a worker refunds no more than the shop holds
+    if view.placed.settled:  # the rest is owed outside the gateway, so it is in doubt too
+        return max(0, min(due.amount + beyond_held, doubtful))
+    return max(0, min(due.amount, doubtful - beyond_held))
 
 
 def resembles_cancellation(view: OrderView, amount: int, refunds: list[int]) -> bool:
@@ -52,11 +58,15 @@ def _may_be_for_cancelled(view: OrderView, refund: Refund, amounts_due: set[int]
         return False
     if refund.excess is None:  # releases up to 0.4.0 delayed the automatic refund, so staff had reason to pay it
         return refund.is_by_amount() or refund.reason not in FOR_SHIPPED_GOODS
-    if not refund.is_by_amount() or refund.reason in FOR_SHIPPED_GOODS:
+    return refund.is_by_amount() and _is_similar(view, refund.reduction(), refund.reason, amounts_due)
+
+
+def _is_similar(view: OrderView, amount: int, reason: str, amounts_due: set[int]) -> bool:
+    if reason in FOR_SHIPPED_GOODS:
         return False
-    if refund.reason is RefundReason.NOT_SENT or _is_near(refund.reduction(), amounts_due | _cancelled_by_line(view)):
+    if reason == RefundReason.NOT_SENT or _is_near(amount, amounts_due | _cancelled_by_line(view)):
         return True
-    return is_cancelled_price(view, refund.reduction(), with_others=True)
+    return is_cancelled_price(view, amount, with_others=True)
 
 
 def _is_near(amount: int, prices: set[int]) -> bool:

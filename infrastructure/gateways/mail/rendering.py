@@ -143,6 +143,7 @@ class EmailRenderer:
             "return_fee": amount(fee.amount, fee.currency, locale_) if fee else "",
             "outside_refund": amount(outside.amount, outside.currency, locale_) if outside else "",
             "has_prices": bool(details.currency),  # a free replacement has none
+            "repaid_by_choice": details.repaid_by_choice,
             "refunds_difference": details.refunds_difference,
             "ship_to": list(map(template_context.one_line, address_lines(ship_to, locale_))) if ship_to else [],
             "includes_approval": details.approval == "is_unsent",

@@ -9,6 +9,8 @@ from orderwright.application.reports.sales_journal import entries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.earlier_refunds import unitemized
+from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.values import OrderLine
 from tests.kit.orders import eur
 from tests.kit.shop.checkouts import stripe_shop
@@ -225,3 +227,65 @@ def test_a_refund_that_is_settled_after_one_at_the_provider_counts_once(shop):
     refund(shop)
     shop.do(c.SettleMoneyOwed("o1", item="refund-1", note="refunded at the provider"))
     assert fold_order(shop.store.read_orders(["o1"])).refunded == TOTAL
+
+
+@pytest.mark.parametrize(("answer", "total"), [("deduct", POT), ("ignore", POT + 2000)])
+@pytest.mark.parametrize(
+    ("outside", "is_store_credit", "is_repaid", "item"),
+    [
+        (TOTAL, False, False, "cancelled-1"),
+        (TOTAL, False, True, "cancelled-1"),
+        (5000, False, False, "refund-2"),
+        (0, True, True, "refund-2"),
+    ],
+)
+def test_a_cancellation_asks_once_whichever_account_pays(
+    shop, *, outside, is_store_credit, is_repaid, item, answer, total
+):
+    order(shop, outside=outside, pots=0)
+    refund(shop, amount=2000, outside_gateway=is_store_credit)
+    if is_repaid:
+        repay(shop)
+    shop.do(c.CancelOrder("o1"))
+    assert item in shop.items()
+    assert sum(each.amount.amount for each in money_owed(shop.view("o1"))) == owed(shop)
+    assert all(each.action.startswith("First decide") for each in money_owed(shop.view("o1")) if each.debt == "outside")
+    decide(shop, item, answer)
+    if owed(shop):
+        repay(shop)
+    assert (balance(shop.view("o1")).returned, sales(shop), shop.items()) == (total, TOTAL - total, [])
+    assert unitemized(shop.view("o1")) == total - POT
+
+
+def test_a_refund_of_goods_that_a_return_has_deducted_cannot_be_withdrawn(shop):
+    order(shop, outside=TOTAL)
+    refund(shop, lines={2: 1})
+    shop.take_back("o1", {2: 1}, earlier_refunds="deduct")
+    with pytest.raises(CommandRefused, match="has deducted refund 1"):
+        shop.do(c.WithdrawRefund("o1", number=1))
+
+
+def test_what_a_withdrawn_return_had_deducted_can_be_deducted_again(shop):
+    order(shop, outside=TOTAL)
+    refund(shop, amount=500)
+    shop.take_back("o1", {2: 1}, earlier_refunds="deduct")
+    shop.do(c.WithdrawRefund("o1", number=2))
+    refund(shop, lines={2: 1}, earlier_refunds="deduct")
+    assert owed(shop) == POT
+
+
+def test_the_advice_for_store_credit_names_a_later_refund_at_the_provider(shop):
+    payment = order(shop)
+    shop.take_back("o1", {2: 1}, outside_gateway=True)
+    assert money_owed(shop.view("o1"))[0].action.startswith("Repay it yourself")
+    shop.provider.refund(payment, POT)
+    shop.do(SyncPayment("o1"))
+    assert money_owed(shop.view("o1"))[0].action.startswith("EUR 21.40 went back at the provider")
+
+
+def test_a_refund_of_all_shipped_goods_is_not_taken_for_that_of_a_later_cancellation(shop):
+    order(shop, outside=TOTAL, pots=0)
+    refund(shop, lines={1: 1}, shipping=True)
+    refund(shop)
+    shop.do(c.CancelOrder("o1"))
+    assert shop.items() == [f"outside-{TOTAL}"]

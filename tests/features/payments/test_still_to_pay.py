@@ -237,3 +237,12 @@ def test_waiving_the_rest_of_a_transfer_ships_the_order_unless_nothing_was_paid(
         pay(shop, paid)
     shop.do(c.RefundOrder("o1", amount=4390 - paid))
     assert bool(shop.holds()) == (not paid)
+
+
+@pytest.mark.parametrize("is_store_credit", [True, False])
+def test_the_email_about_store_credit_mentions_no_bank_statement(shop, inbox, is_store_credit):
+    place(shop, INVOICE)
+    pay(shop)
+    shop.do(c.RefundOrder("o1", amount=500, outside_gateway=is_store_credit))
+    shop.do(c.SettleMoneyOwed("o1", item="outside-500", note="repaid"))
+    assert ("statement" in email(inbox, "refund")) != is_store_credit

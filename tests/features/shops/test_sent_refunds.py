@@ -283,3 +283,14 @@ def test_a_refund_that_the_shop_may_be_paying_cannot_be_withdrawn(shop):
     shop.sync()
     with pytest.raises(CommandRefused, match="may be paying"):
         shop.execute(c.WithdrawRefund, order, number=1)
+
+
+def test_a_cancellation_that_resembles_an_earlier_refund_is_not_sent(shop):
+    order = shop.order({"CUP": 2})
+    shop.execute(c.RefundOrder, order, amount=995)
+    shop.settle()
+    shop.execute(c.CancelOrder, order, lines={1: 1})
+    shop.settle()
+    shop.execute(c.DecideRefund, order, item="cancelled-1", earlier_refunds="deduct")
+    shop.settle()
+    assert (paid(shop, order), shop.problems(), shop.unshipped(order)) == ([995], [], {"CUP": 1})

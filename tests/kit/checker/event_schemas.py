@@ -650,7 +650,7 @@ SHAPES_2["StockBackordered"] = {
     "only_at": ["key"],
     "bundle": [_COMPONENT],
 }
-SHAPES_2["OutsideRefundApproved"] = {**SHAPES["OutsideRefundApproved"], "by_choice": "flag"}
+SHAPES_2["OutsideRefundApproved"] = {**SHAPES["OutsideRefundApproved"], "by_choice": "flag", "by_amount": "flag"}
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_3["ReturnCredited"] = {**SHAPES_2["ReturnCredited"], "order_fees": "amount"}
 SHAPES_2["ReturnSettled"] = {**SHAPES["ReturnSettled"], "exchanged_for": [{**UNITS, "name": "text"}]}
