@@ -286,9 +286,15 @@ def _cash_in_refunds(view: OrderView) -> int:
     refunds = [refund for refund in approved_refunds(view) if refund.outside]
     refunds = [refund for refund in refunds if not (refund.credit and parcel_cash.withheld(view, refund.credit))]
     in_other_parcels = paid_units(view)
+    claimed = Counter[int]()  # a claim names its parcel, so its refund cannot be for another one
     for number in unpaid:
+        claims = {(view.order_id, item.opened.number) for item in parcel_cash.claims(view, number)}
+        for refund in refunds:
+            if refund.credit and (refund.credit.order_id, refund.credit.number) in claims:
+                claimed += by_line(refund.units)
         in_other_parcels -= by_line(view.fulfillments[number].units) - parcel_cash.reshipped_units(view, number)
-    price = parcel_cash.price(view, by_line(units for refund in refunds for units in refund.units) - in_other_parcels)
+    unclaimed = by_line(units for refund in refunds for units in refund.units) - claimed
+    price = parcel_cash.price(view, claimed + (unclaimed - in_other_parcels))
     if next(iter(parcel_cash.shares(view))) in unpaid:  # the first parcel collects the shipping and fees
         price += sum(refund.shipping + (refund.credit.order_fees if refund.credit else 0) for refund in refunds)
     return min(price, sum(refund.outside for refund in refunds), _not_withheld(view))

@@ -70,3 +70,16 @@ def test_a_refused_parcel_is_no_sale_and_nothing_is_owed_for_it(shop, resolution
     rows = list(sales_rows(shop.memory.store, ALL_DAYS))
     assert [row.type for row in rows] == ["shipment", "adjustment"]
     assert sum(row.total for row in rows) == sum(row.tax for row in rows) == 0
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_refund_in_the_shop_keeps_its_tax_after_a_partial_reshipment(shop):
+    order = shop.order(method="cod")
+    shop.ship(order)
+    shop.settle()
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned")
+    shop.execute(c.ResolveParcel, order, lines={1: 1, 2: 1}, resolution="replace")
+    shop.fake.refund(order, {"TEA": 1})
+    shop.settle()
+    [refund] = [row for row in sales_rows(shop.memory.store, ALL_DAYS) if row.type == "refund"]
+    assert (str(refund.total), str(refund.tax)) == ("-4.99", "-0.80")
