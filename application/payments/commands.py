@@ -127,7 +127,9 @@ class CollectPayment(OrderCommand):
         has_unpaid_goods = bool(unpaid_parcels.unpaid_parcel_numbers(view) or cancelled_surplus(view))
         if self.how is Collection.ELSEWHERE:
             has_failed_payment = has_unpaid_goods or (due and not is_held_for_transfer(view))
-            if not has_failed_payment and (awaited_payment.most_receivable(view) or view.process.receipts):
+            has_promise = awaited_payment.most_receivable(view) or view.process.receipts
+            answers_question = self.amount == awaited_payment.invoice_in_question(view)
+            if answers_question or (has_promise and not has_failed_payment):
                 return self._record_awaited(view, context)
             # Without an amount, the repetition of a parcel's settlement must not also pay for the remaining goods.
             is_unambiguous = self.amount is None and not (has_unpaid_goods or view.payment.settled)

@@ -13,6 +13,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import earlier_refunds
 from orderwright.domain.process.payments.approved_refunds import (
     ApprovedRefund,
+    deductions,
     next_number,
     refunds_by_number,
     unpaid_outside,
@@ -65,6 +66,10 @@ def decide(
 ) -> Changes:
     """Record the answer, and have the gateway pay what is then due."""
     rest = asked.due - earlier_refunds.ask(view, asked.question, answer, due=asked.due)
+    if asked.number and asked.question.for_cancelled:
+        # The customer is owed the part of the waiting refund that a later refund of goods has deducted.
+        already_deducted = min(deductions(view).own, asked.due - earlier_refunds.refunded_by_amount(view))
+        rest = max(rest, already_deducted)
     if rest:
         require_known_payment(view)
     amount = view.money(asked.question.amount + asked.question.for_cancelled)
@@ -98,7 +103,7 @@ def _pay_difference(view: OrderView, decision: EarlierRefundsDecided, *, deducte
     if refund.is_itemized():
         decision = replace(decision, deducted_external=deducted)
     rest = min(rest, refund_limit(view))
-    if not rest or refund.may_repeat:  # in the latter case, a worker refunds the rest for the cancelled goods
+    if not rest or (refund.automatic and refund.may_repeat):  # a worker refunds the rest for the cancelled goods
         return changes + on_process(view, decision)
     is_partly_paid = view.payment.refunds[decision.number].kept()
     if is_partly_paid or not refund.is_itemized():  # a paid part already names the goods

@@ -149,3 +149,12 @@ def test_staff_are_asked_again_about_an_invoice_that_rose_after_their_answer(sho
     take_back(shop, {1: 1})
     answer(shop, has_paid=True)
     assert awaited_and_owed(shop) == (0, 1000)
+
+
+def test_staff_can_record_an_invoice_as_paid_while_cancelled_goods_have_shipped(shop):
+    invoice(shop)
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1"))
+    answer(shop, has_paid=True)
+    assert balance(shop.view("o1")).paid == TOTAL
+    assert not [key for key in shop.items() if key.startswith("invoice")]
