@@ -115,6 +115,9 @@ REGRESSIONS = {
     "the advised refund of a lost parcel is rounded, and both accounts pay it": (
         "elsewhere steps clerk: lag submit; edit add stored session; ship; lose"
     ),
+    "two refunds wait for an answer about the same refund at Stripe": (
+        ": lag submit; edit add automatic too_much; capture; refund 200; race 4 refund_shipping; stripe_refund 500"
+    ),
 }
 
 
@@ -375,3 +378,8 @@ def test_an_excess_that_staff_repaid_and_stripe_also_refunded_is_a_shortfall():
     scenario = run("automatic too_much: submit; race 6 stripe_refund; clerk 1", finish=False)
     assert scenario.oracle.repaid == {"overpayment": 600}
     assert balance(scenario.view).shortfall == 600
+
+
+def test_a_waiting_refund_is_paid_if_the_refund_of_a_lost_parcel_has_deducted_it():
+    scenario = run("automatic digital: submit; cancel 1; ship; refund 500; lose; claim refund; clerk", finish=False)
+    assert sum(refund["amount"] for refund in scenario.account.all("refund")) == 4500  # three cups and the pot

@@ -127,8 +127,7 @@ def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
 
 def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
     credited = {(e.data["order_id"], e.data["number"]): e for e in evidence.of_type("ReturnCredited")}
-    claims = evidence.of_type("ClaimOpened")
-    undelivered = {(e.subject, e.data["number"]) for e in claims if e.data["problem"] != "damaged"}
+    undelivered = _claims_for_undelivered_goods(evidence)
     withheld = Counter[str]()
     approved = Counter[str]()
     for event in evidence.of_type("RefundPromised", "OutsideRefundApproved"):
@@ -164,6 +163,16 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
         if actual != event.data["refunded"]["amount"] or abs(actual - due) >= rounding:
             yield event.subject, f"amount: {actual} approved for return {event.data['number']}, which is worth {due}"
     yield from ((order_id, f"amount: return {number} is credited but not refunded") for order_id, number in credited)
+
+
+def _claims_for_undelivered_goods(evidence: Evidence) -> set[tuple[str, int]]:
+    """Return the order ID and number of each claim for cancelled goods, or for a parcel that was lost or came back."""
+    parcels = {event.subject for event in evidence.of_type("Undelivered")}
+    return {
+        (claim.subject, claim.data["number"])
+        for claim in evidence.of_type("ClaimOpened")
+        if claim.data["problem"] != "damaged" or f"{claim.subject}+{claim.data['parcel']}" in parcels
+    }
 
 
 def _restocking(evidence: Evidence) -> Findings:

@@ -46,6 +46,8 @@ class Desk(Facts):
         result = model.do(command, may_fail=False)
         if isinstance(command, c.ResolveParcel | c.ResolveCancelledReplacement) and command.shipping:
             model.paid_purchase(command.order_id).is_shipping_refunded = True
+        if getattr(command, "earlier_refunds", None) == "deduct":
+            model.paid_purchase(command.order_id).goodwill = 0  # it is now a part of the refund for the goods
         if isinstance(command, c.RefundOrder) and command.amount is None:  # the shipping of a total loss
             purchase.is_shipping_refunded = True
         if isinstance(command, c.ResolveParcel):
@@ -57,6 +59,7 @@ class Desk(Facts):
             purchase.approved += amount
             if command.how == "elsewhere":
                 purchase.paid_elsewhere += amount
+                purchase.collected_for_parcels += amount if command.amount is None else 0
             else:
                 purchase.written_off += amount
         return result

@@ -8,7 +8,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.payments.balance import balance
-from tests.kit.goods.purchase import SHIPPING, ordered
+from tests.kit.goods.purchase import DOWNLOAD, SHIPPING, ordered
 
 PAID_IN_ADVANCE = {"prepaid", "elsewhere"}
 
@@ -35,7 +35,7 @@ def at_rest(model, purchase, view):
         p.accepted for p in view.fulfillments.values()
     )
     is_paid_in_full = purchase.way in PAID_IN_ADVANCE and not (view.has_unpaid_shipment() or awaits_rest)
-    if is_paid_in_full and -excess > _rounding(purchase, view):
+    if is_paid_in_full and -excess > _rounding(purchase, view) + _uncharged_shipping(purchase, view):
         yield f"refunded twice: {state}"
     recorded = balance(view)
     if is_settled and (recorded.paid, recorded.returned) != (paid, returned):
@@ -57,7 +57,8 @@ def at_the_end(model, purchase, view):
     """The customer must have paid exactly the price, and nothing may remain on hold on the card."""
     paid = _paid(model, purchase) + purchase.written_off - _returned(model, purchase)
     price = _price(purchase, view)
-    if abs(paid - price) > _rounding(purchase, view):
+    rounding = _rounding(purchase, view)
+    if not price - rounding - _uncharged_shipping(purchase, view) <= paid <= price + rounding:
         yield f"amount: the customer of {view.order_id} paid {paid} for goods that cost {price}"
     for_refused_edits = sum(edit.due for edit in purchase.edits if edit.is_cash and not edit.is_applied)
     if (paid_back := model.desk.clerk.paid_back[view.order_id] - purchase.repaid) != for_refused_edits:
@@ -71,6 +72,13 @@ def refunded_units(purchase, view):
     return ordered(view, [*purchase.refunded, *(units for credit in view.returns.credits for units in credit.units)])
 
 
+def _uncharged_shipping(purchase, view):
+    """Return a refund of the shipping that the customer may keep after a swap for a download, as manage-orders.md says."""
+    has_new_download = any(line.sku == DOWNLOAD for edit in purchase.edits for line in edit.added.values())
+    is_uncharged = purchase.is_shipping_refunded and not purchase.has_shipping(purchase.kept(view))
+    return SHIPPING if has_new_download and is_uncharged else 0
+
+
 def _paid(model, purchase):
     return sum(amount for _, amount in model.shop.provider.captures(purchase.order_id)) + purchase.paid_elsewhere
 
@@ -80,12 +88,17 @@ def _returned(model, purchase):
 
 
 def _price(purchase, view):
-    """Return the price of all that is not cancelled, less the refunds that staff have decided on."""
+    """Return the price of all that is not cancelled, less the refunds that staff have decided on.
+
+    No refund returns what staff have written off or collected for unpaid parcels. See "Rare cases" in manage-orders.md.
+    """
     kept = purchase.kept(view)
     refunds = sum(purchase.line(number).price(units) for number, units in refunded_units(purchase, view).items())
     if purchase.is_shipping_refunded and purchase.has_shipping(kept):
         refunds += SHIPPING
-    return max(0, purchase.value(kept) - refunds - purchase.goodwill)
+    return max(
+        purchase.written_off + purchase.collected_for_parcels, purchase.value(kept) - refunds - purchase.goodwill
+    )
 
 
 def _rounding(purchase, view):

@@ -71,6 +71,7 @@ class Purchase:
     - `way`: how the customer pays what no gift card covers. `providers.py` lists the ways.
     - `paid_elsewhere`, `repaid`: what the shop has collected and paid back outside the gateway, except for refused edits.
     - `unrecorded`: the part of `paid_elsewhere` that paid an invoice. Staff record it only when an item asks them.
+    - `collected_for_parcels`: the part of `paid_elsewhere` that paid for parcels which had shipped unpaid.
     - `goodwill`, `refunded`: the amount and the units that staff have refunded without a return or a claim.
     - `damaged`: the refunded goods that the customer keeps. `found` are those that arrived after their compensation.
     - `returned`: the goods that came back, by SKU. `claimed` are those that were replaced or refunded because a box
@@ -89,6 +90,7 @@ class Purchase:
     has_gift_card: bool = False
     paid_elsewhere: int = 0
     unrecorded: int = 0
+    collected_for_parcels: int = 0
     written_off: int = 0
     repaid: int = 0
     goodwill: int = 0

@@ -205,6 +205,8 @@ class Oracle:
         owed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
         minimum = value - self.approved_refunds - self.deducted - self.written_off
+        if any(item.key.startswith("refund-") and item.actions[0].earlier_refunds for item in items):
+            minimum -= max(0, self._taken_back() - missing)  # that question lists this money in place of a shortfall
         maximum = max(value, store_credit)
         assert kept - owed <= maximum, f"unlisted: surplus, {state}"
         assert kept + missing >= minimum - self.repaid["external_refund"], f"unlisted: deficit, {state}"

@@ -621,7 +621,7 @@ class Scenario:
     def _note_decision(self, command, effect):
         """A deduction replaces a waiting refund with the difference. The oracle counts only the refunds by staff."""
         kind, _, number = command.item.partition("-")
-        if kind == "refund" and self.view.payment.refunds[int(number)].automatic:
+        if kind == "refund" and (not effect.withdrawn or self.view.payment.refunds[int(number)].automatic):
             return
         withdrawn = effect.withdrawn.amount if effect.withdrawn else 0
         approved = effect.refunded.amount if effect.refunded else 0
