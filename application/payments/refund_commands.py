@@ -47,8 +47,8 @@ class RefundOrder(OrderCommand):
         amount: An amount in minor units, instead of `lines` and `shipping`.
         reason: The reason for the refund.
         note: An explanation, stored in the order's history.
-        earlier_refunds: Whether to `deduct` or `ignore` money that went back without naming goods. If there is any, a
-            refund of `lines` requires this.
+        earlier_refunds: Whether to `deduct` or `ignore` money that went back without naming goods. A refund of
+            `lines` requires this if that money comes close to the price of one of their units, or exceeds it.
         outside_gateway: List the refund as money owed, which you repay yourself, for example as store credit.
     """
 

@@ -5,7 +5,7 @@ a person knows. Each path describes that money in a `Question`, and `ask` turns 
 
 | When the doubt arises | How staff are asked |
 |---|---|
-| Staff refund goods, or settle a return or a claim | The command is refused until it has an answer |
+| Staff settle a return or a claim, or refund goods that the money can have covered | The command is refused until it has an answer |
 | A refund at the provider becomes known while a refund is unsent | The refund waits, and `open_questions` lists it |
 | A refund by amount resembles the refund for cancelled goods | The later one waits, and `open_questions` lists it |
 | The same happens outside the gateway | `open_questions` lists it while money is owed |
@@ -16,7 +16,7 @@ are in minor units.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from msgspec import Struct
 
@@ -31,6 +31,7 @@ from orderwright.domain.process.payments import similar_amounts
 from orderwright.domain.process.payments.approved_refunds import Deduction, approved_refunds, deductions
 from orderwright.domain.process.payments.balance import (
     balance,
+    beyond_gateway,
     gateway_account,
     outside_account,
     reductions_by_amount,
@@ -73,7 +74,7 @@ class OpenQuestion(Struct, frozen=True, kw_only=True):
     question: Question
     due: int
     number: int = 0  # the waiting refund, or 0 if none waits at the gateway
-    outside_refund: int = 0  # the earlier refund, if a deduction makes its outside part count for cancelled goods
+    outside_refund: int = 0  # the earlier refund, if a deduction makes it count for cancelled goods
 
 
 def ask(view: OrderView, question: Question, answer: EarlierRefunds | None, *, due: int = 0) -> int:
@@ -119,6 +120,12 @@ def about_goods(view: OrderView) -> Question:
     return Question(amount=unitemized(view), in_shop=refunded_in_shop(view))
 
 
+def needs_answer(view: OrderView, lines: Collection[int]) -> bool:
+    """Return whether a refund of these lines is refused without an answer. A small goodwill refund does not stop it."""
+    question = about_goods(view)
+    return bool(lines and question.in_shop) or similar_amounts.may_cover_a_unit(view, question.amount, lines)
+
+
 def about_amount(view: OrderView, amount: int, reason: str) -> Question:
     """Return the question for a refund by amount, which arises only if it resembles that for cancelled goods."""
     if amount <= 0 or reason not in {RefundReason.NOT_SENT, RefundReason.GOODWILL}:
@@ -144,8 +151,8 @@ def open_questions(view: OrderView) -> Iterator[OpenQuestion]:
 
 
 def about_money_owed(view: OrderView) -> OpenQuestion | None:
-    """Ask about a refund by amount outside the gateway that resembles the price of goods that were cancelled later."""
-    if not (view.order.cancelled and view.process.outside_refunds):
+    """Ask about a refund by amount that resembles the price of cancelled goods, if outside money is owed for them."""
+    if not (view.order.cancelled and view.placed.settled):
         return None
     account = outside_account(view)
     if account.transferred:  # the gateway pays for the cancelled goods, so `about_automatic_refund` asks
@@ -153,11 +160,15 @@ def about_money_owed(view: OrderView) -> OpenQuestion | None:
     answers = {each.item: each for each in view.process.refund_decisions if each.item.startswith("cancelled-")}
     deducted = sum(each.amount.amount for each in answers.values() if each.answer is EarlierRefunds.DEDUCT)
     limit = min(account.unsent, refunded_by_amount(view), sum(_for_cancelled_goods(view)) - deducted)
+    is_asked_at_gateway = balance(view).to_refund or any(each.may_repeat for each in view.payment.refunds.values())
     for refund in approved_refunds(view):
         key = f"cancelled-{refund.number}"
         is_answered = key in answers or any(each.amount.amount for each in refund.decisions)
-        amount = min(refund.outside, limit)
-        if amount <= 0 or not refund.is_outside_by_amount or is_answered or key in view.process.dismissed:
+        amount = refund.outside if refund.is_outside_by_amount else 0
+        if refund.gateway and refund.gateway.is_by_amount() and not is_asked_at_gateway:
+            amount += min(refund.gateway.reduction(), beyond_gateway(view))
+        amount = min(amount, limit)
+        if amount <= 0 or is_answered or key in view.process.dismissed:
             continue
         if about_amount(view, refund.amount, refund.reason):
             question = Question(amount=amount)
@@ -244,7 +255,7 @@ def _about_cancellations(view: OrderView) -> OpenQuestion | None:
 def _for_cancelled_goods(view: OrderView) -> list[int]:
     """Return what has gone back or is owed for cancelled goods: each automatic refund, and the outside money."""
     automatic = [refund.amount() for refund in view.payment.refunds.values() if refund.automatic]
-    return [*automatic, outside_account(view).unused]
+    return [*automatic, outside_account(view).unused + beyond_gateway(view)]
 
 
 # --- the money that went back for unknown goods ---

@@ -81,8 +81,10 @@ def decide(
             return on_process(view, decision)
         _refuse_if_shop_may_pay(view)
         # The refund no longer lowers the price, so any repayment of it counts for the cancelled goods.
-        withdrawn = OutsideRefundWithdrawn(number=asked.outside_refund, amount=amount, by=by, note="", at=now)
-        return on_process(view, withdrawn, decision)
+        outside = view.money(min(amount.amount, refunds_by_number(view)[asked.outside_refund].outside))
+        withdrawn = OutsideRefundWithdrawn(number=asked.outside_refund, amount=outside, by=by, note="", at=now)
+        decision = replace(decision, deducted=(amount - outside).amount)
+        return on_process(view, withdrawn, decision) if outside.amount else on_process(view, decision)
     if not asked.number:
         return _refund_by_amount(view, rest, decision) + on_process(view, decision)
     if rest < asked.due:

@@ -1,9 +1,10 @@
-"""Guess from its amount whether a refund that names no goods was for cancelled goods.
+"""Guess from its amount whether a refund that names no goods was for certain goods.
 
 Only `earlier_refunds.py` uses this guess, and only to decide whether to ask staff. It never changes an amount.
 """
 
 from collections import Counter
+from collections.abc import Collection
 
 from orderwright.domain.payment import Refund, RefundReason
 from orderwright.domain.process.core.order_view import OrderView
@@ -42,6 +43,12 @@ def resembles_cancellation(view: OrderView, amount: int, refunds: list[int]) -> 
         return False
     is_part = amount < sum(refunds) and is_cancelled_price(view, amount)
     return is_part or _is_near(amount, {*refunds, sum(refunds), *_cancelled_by_line(view)})
+
+
+def may_cover_a_unit(view: OrderView, amount: int, lines: Collection[int]) -> bool:
+    """Return whether an amount is at least close to the price of one unit of these lines."""
+    prices = [line.amount // line.quantity for line in view.placed.lines if line.number in lines and line.amount]
+    return any(amount > price * (1 - _TOLERANCE) for price in prices)
 
 
 def is_cancelled_price(view: OrderView, amount: int, *, with_others: bool = False) -> bool:

@@ -44,7 +44,7 @@ def test_the_account_ends_even_in_histories_that_once_failed(name):
     [
         (payer, "promised", "invoice: cancel", "balance"),
         (awaited_payment, "invoice_in_question", "invoice: pay_unnoticed; cancel", "lapsed"),
-        (balance, "_beyond_gateway", "prepaid large_gift_card: goodwill; cancel 2", "lapsed"),
+        (balance, "beyond_gateway", "prepaid large_gift_card: goodwill; cancel 2", "lapsed"),
         (parcel_cash, "passed_on", "cash: ship; refuse; reship", "balance"),
     ],
 )

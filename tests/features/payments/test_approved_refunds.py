@@ -128,7 +128,7 @@ def test_refunds_in_both_accounts_share_one_sequence_of_numbers(shop):
     assert shop.do(c.WithdrawRefund("o1", number=3)).effect.withdrawn == eur(103)
 
 
-@pytest.mark.parametrize("earlier", [500, POT])
+@pytest.mark.parametrize("earlier", [1800, POT])
 @pytest.mark.parametrize("answer", ["deduct", "ignore"])
 @pytest.mark.parametrize("source", ["provider", "gateway", "outside"])
 def test_a_refund_of_goods_asks_about_money_that_named_none(shop, source, answer, earlier):
@@ -151,6 +151,14 @@ def test_a_refund_of_goods_asks_about_money_that_named_none(shop, source, answer
     if answer == "deduct":
         refund(shop, lines={1: 1})
         assert at_provider(shop) + owed(shop) == POT + CUP
+
+
+@pytest.mark.parametrize(("answer", "total"), [(None, 500 + POT), ("deduct", POT)])
+def test_a_small_goodwill_refund_needs_no_answer_but_can_be_deducted(shop, answer, total):
+    order(shop)
+    refund(shop, amount=500)
+    refund(shop, lines={2: 1}, earlier_refunds=answer)
+    assert at_provider(shop) == total
 
 
 def test_a_withdrawal_undoes_a_deduction(shop):
@@ -235,6 +243,8 @@ def test_a_refund_that_is_settled_after_one_at_the_provider_counts_once(shop):
     [
         (TOTAL, False, False, "cancelled-1"),
         (TOTAL, False, True, "cancelled-1"),
+        (TOTAL - 2000, False, False, "cancelled-1"),
+        (TOTAL - 800, False, False, "cancelled-1"),
         (5000, False, False, "refund-2"),
         (0, True, True, "refund-2"),
     ],
