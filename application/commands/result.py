@@ -184,8 +184,9 @@ class Effect(_Summary):
 
     def _summary(self, times: str) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
+        instead = Text(" instead of ", self.withdrawn) if self.withdrawn else ""
         amounts: list[tuple[Part, Money | None, str]] = [
-            ("refund ", self.refunded, f" {self.refund_condition}".rstrip()),
+            ("refund ", self.refunded, Text(instead, f" {self.refund_condition}".rstrip())),
             ("release ", self.released, ""),
             ("reduce the total by ", self.reduced, ""),
             (CAPTURE, self.captured, ""),
@@ -194,8 +195,9 @@ class Effect(_Summary):
             ("use ", self.prepaid, " already paid"),
             ("ship goods worth ", self.unpaid, " unpaid (refunded or charged back)"),
             ("risk ", self.disputed, " in an open dispute"),
-            ("settle ", self.settled, ""),
-            ("withdraw ", self.withdrawn, ""),
+            ("settle ", None if self.total else self.settled, ""),
+            ("add ", self.settled if self.total else None, " to what the customer pays outside the gateway"),
+            ("withdraw ", None if self.refunded else self.withdrawn, ""),
             ("approve a manual refund of ", self.owed, ""),
             ("charge ", self.surcharge, " to the new payment"),
         ]
@@ -206,7 +208,7 @@ class Effect(_Summary):
             parts = self._edit_parts(parts, self.total, times)
         parts += [Text(before, amount, after) for before, amount, after in amounts if amount]
         if self.replacement_id:
-            parts.append(f"create order {self.replacement_id} free of charge")
+            parts.append(f"create order {self.replacement_id} at no extra charge")
         parts += self._stock_parts(times)
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")

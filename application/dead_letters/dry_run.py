@@ -21,6 +21,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import CallCustomStep
 from orderwright.domain.process import OrderView, StepRetried, steps
 from orderwright.domain.process.core.jobs import Job, JobKey
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.values import Money
@@ -69,8 +70,11 @@ def dry_run_step(record: DeadLetterRecord, job: JobKey, view: OrderView, context
         return prediction(outlook=f"would fail again immediately: {error}", would_run=False, wants=wants)
     events = tuple(type(event).__name__ for _, stream_events in result.changes for event in stream_events)
     is_custom_step = isinstance(result.request, CallCustomStep)
+    outlook = f"would {describe_job(after, job)}" if is_custom_step else _describe_result(result, events)
+    if awaits_decision(view, job[1:]):
+        outlook = "would pay this refund in full, without deducting the earlier refund that it may repeat"
     return prediction(
-        outlook=f"would {describe_job(after, job)}" if is_custom_step else _describe_result(result, events),
+        outlook=outlook,
         would_run=True,
         request=_format_request(result.request) if result.request else "",
         key=getattr(result.request, "key", ""),

@@ -24,6 +24,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.payments.refund_decisions import jobs_in_question
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -157,12 +158,20 @@ def _out_of_stock(units: int) -> str:
     return f"Backordered: {units} {'unit is' if units == 1 else 'units are'} out of stock."
 
 
+def _dead_lettered(view: OrderView, jobs: Sequence[JobRow]) -> BlockingReason:
+    """Describe the first failure, or else the question for which a refund waits."""
+    dead = next((job for job in jobs if job.key[1:] not in jobs_in_question(view)), None)
+    if dead is None:
+        return BlockingReason("stuck", "A refund waits until you deduct or ignore an earlier refund.")
+    message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
+    for_staff = f"Orderwright could not {in_words(_step(dead))}, and has stopped trying."
+    return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
+
+
 def _stuck(order: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stalled: str) -> BlockingReason | None:
     """Return the status of an order that cannot continue without an operator, or None."""
-    if dead := next((job for job in jobs if job.state == "dead"), None):
-        message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
-        for_staff = f"Orderwright could not {in_words(_step(dead))}, and has stopped trying."
-        return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
+    if dead := [job for job in jobs if job.state == "dead"]:
+        return _dead_lettered(view, dead)
     if unpaid_parcel_numbers(view):
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:

@@ -23,7 +23,7 @@ from orderwright.domain.process.core.context import Changes, on_payment
 from orderwright.domain.process.payments import cash_on_delivery, lost_refunds, refund_decisions, refunds
 from orderwright.domain.process.payments.amount_due import is_held_for_transfer, release_if_nothing_due
 from orderwright.domain.process.payments.approved_refunds import ApprovedRefund, next_number, refunds_by_number
-from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, ask, open_questions
+from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, ask, open_questions, waiting_jobs
 from orderwright.domain.process.payments.refund_limits import order_limit
 from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.values import by_line
@@ -129,8 +129,11 @@ class RefundOrder(OrderCommand):
         return self.amount - already_paid - deducted == refund.amount
 
     def notice(self, after: OrderView) -> str:
-        if refunds.amount_awaiting_decision(after):
-            return "A refund may repeat an earlier one, so it waits in the needs-attention list."
+        if waiting := [number for number in after.payment.refunds if waiting_jobs(after, number)]:
+            latest = next_number(after) - 1
+            if latest in waiting:
+                return f"Refund {latest} may repeat an earlier one, so it waits in the needs-attention list."
+            return f"Refund {latest} needs no decision. The earlier refund {waiting[0]} is still in the needs-attention list."
         if orders.HoldReason.PAYMENT_REVIEW in after.order.holds and refunds.is_refunded_in_full(after):
             return "The order is on hold, because its whole payment is refunded. Cancel or release it."
         return ""

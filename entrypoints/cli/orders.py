@@ -92,7 +92,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         matches = orders.find(criteria, limit=limit, at_least=at_least, personal_data=True)
         rows = ({**_summary_row(order.summary), "stuck": order.stuck} for order in matches)
         if cli.output_format == "table":
-            rows = (_format_amounts(row) | {"status": status_name(row["stage"])} for row in rows)
+            rows = (_format_amounts(row) | _format_payment(row) | {"status": status_name(row["stage"])} for row in rows)
         columns = [*LIST_COLUMNS, "awaited"] if awaits_payment else LIST_COLUMNS
         count = cli.rows(rows, columns, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
@@ -149,7 +149,9 @@ def show(
         print("\nNEEDS ATTENTION")
         print_items(cli, order["attention"])
     print()
-    formatted = _format_amounts(order) | _format_states(order) | {"refunds": _refund_rows(detail)}
+    formatted = (
+        _format_amounts(order) | _format_states(order) | _format_payment(order) | {"refunds": _refund_rows(detail)}
+    )
     formatted |= {key: [_with_local_times(cli, row) for row in order[key]] for key in ("events", "notes")}
     states = _line_states(detail)
     for key in ("lines", "components"):
@@ -277,6 +279,12 @@ def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
         if isinstance(order.get(key), list)
     }
     return {**order, **lines, **{name: format_money(order[name], currency) for name in (*_AMOUNT_FIELDS, "awaited")}}
+
+
+def _format_payment(order: dict[str, Any]) -> dict[str, str]:
+    """Return the table's label for awaited money, which the `payment` status counts as paid."""
+    is_awaited = order["awaited"] and order["payment"] not in {"unpaid", "overcharged"}
+    return {"payment": "awaiting payment"} if is_awaited else {}
 
 
 def _hold_row(hold: "Hold") -> dict[str, Any]:

@@ -9,7 +9,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, after, on_payment, on_process
 from orderwright.domain.process.core.events import EarlierRefundsDecided, OutsideRefundWithdrawn, StepRetried
-from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.payments import earlier_refunds
 from orderwright.domain.process.payments.approved_refunds import (
     ApprovedRefund,
@@ -157,3 +157,9 @@ def _refuse_if_shop_may_pay(view: OrderView) -> None:
             "the shop may be paying this refund, so it cannot be withdrawn; check the order's refunds in the shop",
             code="operation_pending",
         )
+
+
+def jobs_in_question(view: OrderView) -> set[LocalJobKey]:
+    """Return the refund jobs that stopped only to ask "deduct or ignore". They are dead letters, but not failures."""
+    numbers = [number for number in view.payment.refunds if earlier_refunds.about_waiting_refund(view, number)]
+    return {job for number in numbers for job in earlier_refunds.waiting_jobs(view, number)}

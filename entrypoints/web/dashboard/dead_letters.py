@@ -76,17 +76,18 @@ def show(context: RequestContext, dead_letter_id: int) -> Page:
     record, dry_run = detail.record, detail.retry
     if revealed:
         context.runtime.web_users().log_data_access(context.user.actor, [f"dead letter {dead_letter_id}"])
+    may_repeat_refund = detail.resolution == "repeated_refund"
     is_unknown = detail.resolution == "unknown_outcome"
     data = {
         "record": record,
         "dry_run": dry_run,
-        "retry_preview": _retry_preview(record, dry_run),
+        "retry_preview": dry_run.outlook if may_repeat_refund else _retry_preview(record, dry_run),
         "history": detail.history,
         "revealed": revealed,
         "body": (record.body or b"")[:MAX_BODY_BYTES].decode("utf-8", "backslashreplace") if revealed else "",
         "is_unknown": is_unknown,
         "is_refund": detail.resolution == "refused_refund",
-        "may_repeat_refund": detail.resolution == "repeated_refund",
+        "may_repeat_refund": may_repeat_refund,
         "advice": detail.advice.splitlines()[0] if is_unknown else "",
         "may_be_captured": is_unknown and record.run is not None and _is_authorization(record.run),
     }

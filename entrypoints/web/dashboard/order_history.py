@@ -32,11 +32,19 @@ from orderwright.domain.fulfillment.events import COLLECTED
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process import CommentAdded, EmailResendRequested, MoneyOwedSettled, OrderView
+from orderwright.domain.process import (
+    CommentAdded,
+    EmailResendRequested,
+    MoneyOwedSettled,
+    OrderView,
+    OutsideRefundApproved,
+)
 from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
+from orderwright.domain.process.payments import payer
+from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.streams import parse_stream
 from orderwright.domain.text import Text, join
@@ -138,6 +146,8 @@ class _Story(Formatter):
                 return ""  # the provider was not asked
             case MoneyOwedSettled() if self.view.process.shop.is_connector(event.by):
                 return ""  # the shop's refund has its own sentence, and without one no money moves
+            case OutsideRefundApproved() if payer.promised(self.view.placed):
+                return "OutsideRefundApproved.promised"
             case payments.RefundPromised() if returns.ReturnSettled in kinds:
                 return ""
             case parcels.CheckRequested(cause="removal" | "addition"):
@@ -152,6 +162,8 @@ class _Story(Formatter):
                 return ""
             case parcels.Delivered() if parcel and not is_manual and _may_be_assumed(event, parcel, self.timeout):
                 return "Delivered.unconfirmed"
+            case StepFailed() if _is_refund_question(self.view, event):
+                return "StepFailed.question"
             case StepDiscarded() if recorded.meta.command_id.startswith("conclude:"):
                 return "StepDiscarded.resolved"
             case orders.RiskAssessed(decision="review" | "reject"):
@@ -344,5 +356,16 @@ def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, 
         return ("Email not sent", f"{email} ({status(code)})") if code else (_EMAIL_SENT, email)
     if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
         return "Label not scanned", event.summary()
+    if isinstance(event, StepFailed) and _is_refund_question(view, event):
+        return "Refund paused", "it may repeat an earlier refund"
     job = describe_job(view, JobKey(view.order_id, event.step, event.part, event.ordinal))
     return title, f"could not {job}" if isinstance(event, StepFailed) else job
+
+
+def _is_refund_question(view: OrderView, event: StepFailed) -> bool:
+    """Return whether the step stopped to ask staff about earlier refunds. They may have answered since."""
+    if event.step is not Step.REFUND:
+        return False
+    answered = {each.number for each in view.process.refund_decisions if each.item and each.at >= event.at}
+    ordinals = {share.ordinal for number, _, share in view.payment.shares() if number in answered}
+    return event.ordinal in ordinals or awaits_decision(view, (event.step, event.part, event.ordinal))

@@ -44,6 +44,8 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import due_before_shipping, recordable_payment
 from orderwright.domain.process.payments.approved_refunds import statuses
+from orderwright.domain.process.payments.awaited_payment import most_receivable
+from orderwright.domain.process.payments.refund_decisions import jobs_in_question
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
@@ -89,6 +91,9 @@ def show(context: RequestContext, order_id: str) -> Page:
     [named] = queries.products.named([view])
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
     dead_letters = [] if as_of else runtime.dead_letter_manager().page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
+    # A refund that waits for an answer is a dead letter too. The page shows only its question.
+    waiting = jobs_in_question(view) if dead_letters else set()
+    dead_letters = [record for record in dead_letters if not (record.run and record.run[1:] in waiting)]
     problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
     texts, gift_message = order_texts(view, queries.pick_list.keys())
     history = [event.recorded for event in order.events]
@@ -143,6 +148,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "customer": order.person if revealed else None,
         "cancellable": form_lines(order, cancellable_units(order.view), components=False),
         "awaited": order.balance.awaited,
+        "most_receivable": most_receivable(order.view),
         "is_declined": bool(order.balance.due and due_before_shipping(order.view)),
         "due": recordable_payment(order.view),
         "choices": {"hold": HoldReason, "cancel": CancelReason, "parcel": DeliveryOutcome},
@@ -369,7 +375,7 @@ def record_payment(context: RequestContext, order_id: str) -> ViewResult:
     if amount is None:
         raise CommandRefused("enter the amount that the customer has paid", field="amount")
     command = CollectPayment(order_id, how=Collection.ELSEWHERE, amount=amount, note=note(context.request))
-    return confirm_on_order(context, command, *_COLLECTIONS[Collection.ELSEWHERE])
+    return confirm_on_order(context, command, "Payment recorded.", "Record a payment")
 
 
 def address(context: RequestContext, order_id: str) -> ViewResult:

@@ -186,6 +186,15 @@ def test_a_return_that_waits_for_a_refund_at_the_provider_has_one_item(shop, ans
         refund(shop, lines={1: 1})
 
 
+def test_the_notice_says_which_refund_waits(shop):
+    shop.provider.refund(order(shop), 500)
+    refund(shop, lines={2: 1})
+    notice = shop.do(c.RefundOrder("o1", amount=100)).notice
+    assert notice == "Refund 2 needs no decision. The earlier refund 1 is still in the needs-attention list."
+    assert at_provider(shop) == 600
+    assert str(decide(shop, "refund-1", "deduct")) == "refund EUR 16.40 instead of EUR 21.40"
+
+
 def test_the_withdrawal_of_a_waiting_refund_without_a_return_pays_nothing(shop):
     shop.provider.refund(order(shop), 500)
     refund(shop, lines={1: 2})

@@ -89,11 +89,18 @@ def test_a_waiting_refund_has_one_item_whose_form_sends_it(refunds, admin, shop,
     listed = admin.page("/attention").text
     assert "Deduct or ignore" in listed
     assert "Could not" not in listed
+    page = admin.page("/order/o1").text
+    assert "Deduct or ignore" in page
+    assert not [
+        line for line in page.lower().splitlines() if "could not" in line or "failed" in line or "retry" in line
+    ]
+    assert "would pay this refund in full" in admin.page("/retry/1").text
 
     admin.submit("/attention", "/decide-refund/", earlier_refunds=answer)
     drive(shop, lambda: any(part.is_done() for part in shop.view("o1").payment.refunds.values()), wake_ready_jobs=True)
     catch_up(database)
     assert refunds() == paid
+    assert "could not" not in admin.page("/order/o1").text
     assert "Could not" not in admin.page("/attention").text
 
 

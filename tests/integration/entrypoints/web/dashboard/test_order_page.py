@@ -338,13 +338,18 @@ def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monk
 
 
 @pytest.mark.parametrize("waits", [False, True])
-def test_staff_find_an_order_with_money_still_to_pay_and_record_it(staff, waits):
+def test_staff_find_an_order_with_money_still_to_pay_and_record_it(staff, waits, monkeypatch):
     staff.order("o1", CUP, settled=[{"by": "Invoice", "amount": 2499, "paid_later": True}], wait_for_payment=waits)
     staff.order("o2", CUP)
     [row] = staff.rows("/orders?awaits_payment=1")
     assert "€24.99 to pay awaiting payment" in row
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    for arguments in (["list", "--awaits-payment"], ["show", "o1"]):
+        assert "awaiting payment" in CliRunner().invoke(app, ["orders", *arguments, "-o", "table"]).stdout
     assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())
-    staff.browser.submit("/order/o1", "/record-payment/", amount_major="20")
+    assert "at most €24.99" in staff.browser.page("/record-payment/o1").text
+    recorded = staff.browser.submit("/order/o1", "/record-payment/", amount_major="20")
+    assert "Record a payment and settle €20.00" in staff.browser.follow(recorded)
     assert "Net paid €20.00 Still to pay by Invoice €4.99" in text(staff.html())
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="4.99")
     staff.pipeline.run_until_idle(deliver=False)

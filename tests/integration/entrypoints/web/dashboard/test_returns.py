@@ -108,7 +108,7 @@ def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cance
     question = admin.review("/order/o1", "/resolve-parcel/1/", problem="damaged", resolution="replace", **address)
     assert "Deduct them" in text(question)
     review = admin.confirm(question, earlier_refunds="deduct")
-    assert "Replace 2 x cup and create order o1-R1 free of charge" in text(review)
+    assert "Replace 2 x cup and create order o1-R1 at no extra charge" in text(review)
     admin.follow(admin.confirm(review))
     assert shop.view("o1-R1").order.placed.country == "AT"
     shop.handler.execute(commands.CancelOrder("o1-R1"), actor="staff")
