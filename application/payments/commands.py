@@ -17,9 +17,10 @@ from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import AwaitedPaymentReceived, OrderView
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
-from orderwright.domain.process.payments import awaited_payment, unpaid_parcels
+from orderwright.domain.process.payments import awaited_payment, payer, unpaid_parcels
 from orderwright.domain.process.payments.amount_due import (
     due_before_shipping,
     is_held_for_transfer,
@@ -28,6 +29,7 @@ from orderwright.domain.process.payments.amount_due import (
 )
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
+from orderwright.domain.process.payments.cash_on_delivery import collecting_replacements
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.text import Text
@@ -141,6 +143,7 @@ class CollectPayment(OrderCommand):
         may_repeat_settlement = bool(view.payment.settled) and self.amount is None
         if not (has_unpaid_goods or may_repeat_settlement):
             self._refuse_for_declined_order(view, due)
+            self._refuse_for_promised_money(view)
         changes = self._resolve_shipped_goods(view, context)
         change = Transition.of(view, changes)
         if self.how is Collection.AGAIN and outstanding_value(change.after).amount:
@@ -176,7 +179,7 @@ class CollectPayment(OrderCommand):
     def _require_amount(self, due: Money | None) -> None:
         if due and self.amount not in {None, due.amount}:
             raise CommandRefused(
-                Text(due, " is due; collect or pay back the difference, then record that amount"),
+                Text(due, " is due; collect or pay back the difference, then record ", due),
                 field="amount",
             )
 
@@ -198,6 +201,32 @@ class CollectPayment(OrderCommand):
                 "there is nothing to collect, because the unpaid goods were cancelled; if the customer has paid for "
                 "them since, pay that back or submit a new order with the payment in `settled`"
             )
+
+    def _refuse_for_promised_money(self, view: OrderView) -> None:
+        """Say what to do instead, if no payment has failed but an invoice or cash on delivery may be open."""
+        if view.payment.settled:  # the command may repeat that settlement
+            return
+        if replacements := collecting_replacements(view):
+            raise CommandRefused(
+                f"the cash on delivery has moved to replacement order {', '.join(map(decode_id, replacements))}; "
+                "update the delivery status of its parcel to record whether the customer paid"
+            )
+        awaited = balance(view).awaited
+        if not awaited:
+            return
+        outside = payer.outside_payments(view)
+        if outside.is_reported:
+            advice = "record the payment or cancel the order in the shop"
+        elif outside.on_delivery:
+            advice = "update the parcel's delivery status to record whether the customer paid on delivery"
+        else:
+            advice = (
+                "when the money arrives, record it as paid elsewhere. To write off a bad debt, refund that amount, "
+                "which lowers the invoice"
+            )
+            if view.placed.payment_token:
+                advice += " only if you choose to refund it outside the gateway"
+        raise CommandRefused(Text("no charge has failed, but ", view.money(awaited), " is still to pay; ", advice))
 
     def _resolve_shipped_goods(self, view: OrderView, context: CommandContext) -> Changes:
         if self.how is Collection.AGAIN and (cancelled_surplus(view) or view.has_unpaid_shipment()):

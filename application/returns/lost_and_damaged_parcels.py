@@ -9,12 +9,15 @@ from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.core.context import Changes, on_box, on_returns
 from orderwright.domain.process.payments import payer
+from orderwright.domain.process.payments.cash_on_delivery import collecting_replacements
 from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.returns import ParcelProblem, Resolution
+from orderwright.domain.text import Text
 from orderwright.domain.values import by_line
 
 
@@ -113,6 +116,9 @@ class ResolveParcel(SettlingCommand):
         is_unpaid = any(self.parcel in {None, number} for number in payer.unpaid_cash(after))
         if is_unpaid and self.resolution is Resolution.REFUND:
             return "the parcel collected no cash on delivery, so the refund covers only what was paid in advance"
+        if self.resolution is Resolution.REPLACE and (replacements := collecting_replacements(after)):
+            order_id, cash = replacements.popitem()
+            return Text(f"order {decode_id(order_id)} collects ", after.money(cash), " on delivery")
         return ""
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:

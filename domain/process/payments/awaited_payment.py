@@ -28,7 +28,15 @@ def receive(view: OrderView, amount: int, *, by: str, note: Note, now: datetime)
     limit = most_receivable(view)
     if amount > limit:
         raise CommandRefused(
-            Text("at most ", view.money(limit), " is still to pay; pay back the difference, then record that amount"),
+            Text(
+                "you can record at most ",
+                view.money(limit),
+                "; if the customer paid ",
+                view.money(amount),
+                ", pay back the other ",
+                view.money(amount - limit),
+                " yourself",
+            ),
             field="amount",
         )
     cash = payer.outside_payments(view).on_delivery

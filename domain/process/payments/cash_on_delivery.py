@@ -103,6 +103,12 @@ def due_for_replacement(view: OrderView, number: int, settled: ReturnSettled | N
     return cash_for_replacement(view, settled) if is_unpaid else 0
 
 
+def collecting_replacements(view: OrderView) -> dict[str, int]:
+    """Return, by encoded order ID, the cash that replacements have taken over from the order's parcels."""
+    replaced = [settled for settled in view.returns.settlements() if settled.replacement_id]
+    return {each.replacement_id: due for each in replaced if (due := due_for_replacement(view, each.number))}
+
+
 def report_unpaid_replacement(view: OrderView, paid: OrderView, now: datetime) -> Changes:
     """Tell the `paid` order how much of its cash the replacement `view` does not collect."""
     if not (view.returns.link and view.placed.cash_on_delivery):

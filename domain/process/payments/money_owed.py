@@ -44,7 +44,7 @@ def money_owed(view: OrderView) -> list[Item]:
         items.append(_refunding_item(view, outside))
     elif outside > 0:
         parts = [part for part in money.elsewhere if not part.paid_later]
-        names = " / ".join(part.by for part in parts if part.by != "elsewhere")
+        names = " / ".join(dict.fromkeys(part.by for part in parts if part.by != "elsewhere"))
         ways = [f"by {names}"] if names else []
         if any(part.by == "elsewhere" for part in parts):
             ways.append("elsewhere")
@@ -121,7 +121,7 @@ def _outside_advice(view: OrderView) -> str:  # noqa: C901, PLR0911, PLR0912 - o
     if _owed_by_choice(view) >= outside_account(view).unsent and not is_shop_in_doubt:
         return "Repay it yourself, for example as store credit, then record it as settled."
     if not shop.last_read:
-        return "Refund or credit it there, then record it as settled."
+        return "Repay it yourself, for example by transfer or as store credit, then record it as settled."
     if shop.unresolved(MISSING):
         return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
     link, _ = link_to_shop(view)

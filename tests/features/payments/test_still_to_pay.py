@@ -8,6 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.api.order_response import build_order
 from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.reports.sales_journal import entries
 from orderwright.application.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
@@ -108,6 +109,51 @@ def test_a_released_order_ships_and_still_awaits_the_money(shop):
     assert money(shop).awaited == 4390
 
 
+@pytest.mark.parametrize(
+    ("language", "words"), [("en", "Do not transfer"), ("de", "bei Erhalt"), ("fr", "pas de virement")]
+)
+def test_emails_before_the_shipment_ask_for_cash_on_delivery(shop, inbox, language, words):
+    place(shop, CASH, language=language)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], notify=True))
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    texts = [" ".join(text_of(message).split()) for message in inbox]
+    assert [words in text and "still to pay" not in text for text in texts] == [True] * 3
+
+
+def test_the_refusal_of_an_overpayment_names_both_amounts(shop):
+    place(shop, INVOICE)
+    with pytest.raises(CommandRefused, match=r"record at most EUR 43.90; .* the other EUR 6.10"):
+        pay(shop, 5000)
+
+
+@pytest.mark.parametrize("paid", [0, 1000])
+def test_a_bad_debt_is_written_off_as_the_manual_describes(shop, inbox, paid):
+    place(shop, INVOICE)
+    shop.ship()
+    if paid:
+        pay(shop, paid)
+    for how in ("again", "written_off"):
+        with pytest.raises(CommandRefused, match="To write off a bad debt, refund that amount"):
+            shop.do(c.CollectPayment("o1", how=how))
+    sent = len(inbox)
+    shop.do(c.RefundOrder("o1", amount=4390 - paid, outside_gateway=True, reason="other", note="Bad debt"))
+    if not paid:
+        shop.do(c.DismissItem("o1", item="invoice-4390", note="Not paid"))
+    assert (money(shop).awaited, money(shop).owed, shop.items(), len(inbox)) == (0, 0, [], sent)
+    assert sum(entry.amounts.total for _, _, entry in entries("o1", events(shop))) == paid
+
+
+def test_staff_learn_which_replacement_collects_the_cash(shop):
+    shop.fill(pot=1)
+    place(shop, CASH)
+    shop.ship(outcome="returned")
+    result = shop.do(c.ResolveParcel("o1", resolution="replace", replacement_id="r1"))
+    assert result.notice == "order r1 collects EUR 43.90 on delivery"
+    for how in ("again", "elsewhere", "written_off"):
+        with pytest.raises(CommandRefused, match="replacement order r1"):
+            shop.do(c.CollectPayment("o1", how=how))
+
+
 def test_a_payment_token_does_not_end_the_wait(shop):
     place(shop, TRANSFER)
     with pytest.raises(CommandRefused, match="record"):
@@ -143,7 +189,7 @@ def test_a_restore_that_lost_the_transfer_does_not_cancel_the_order(shop):
 @pytest.mark.parametrize("terms", [INVOICE, CASH])
 def test_the_badge_shows_paid_only_after_the_money_has_arrived(shop, inbox, terms):
     place(shop, terms)
-    assert "€43.90 is still to pay" in text_of(inbox[0])
+    assert ("€43.90 is still to pay" if terms is INVOICE else "Please pay €43.90") in text_of(inbox[0])
     assert payment_badge(fold_order(events(shop)))[0] == "awaiting payment"
     shop.ship()
     if terms is INVOICE:
@@ -172,7 +218,7 @@ def test_goods_that_an_edit_adds_to_the_cash_are_not_called_paid(shop, inbox):
     shop.do(
         c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], paid_by="Cash on delivery", notify=True)
     )
-    assert "€50.90 is still to pay" in text_of(inbox[-1])
+    assert "Please pay €50.90" in text_of(inbox[-1])
     assert "You paid" not in text_of(inbox[-1])
     shop.ship(outcome=None)
     assert "Please pay €50.90" in text_of(inbox[-1])
