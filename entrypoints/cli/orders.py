@@ -281,7 +281,7 @@ def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
     return {**order, **lines, **{name: format_money(order[name], currency) for name in (*_AMOUNT_FIELDS, "awaited")}}
 
 
-def _format_payment(order: dict[str, Any]) -> dict[str, str]:
+def _format_payment(order: dict[str, Any]) -> dict[str, Any]:
     """Return the table's label for awaited money, which the `payment` status counts as paid."""
     is_awaited = order["awaited"] and order["payment"] not in {"unpaid", "overcharged"}
     return {"payment": "awaiting payment"} if is_awaited else {}
