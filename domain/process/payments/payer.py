@@ -72,7 +72,7 @@ def outside_payments(view: OrderView) -> OutsidePayments:
         invoiced=invoice - for_invoice,
         on_delivery=on_delivery,
         reshipped=sum(reshipped_cash(view).values()),
-        uncollectible=sum(unpaid_cash(view).values()) - _cash_in_refunds(view),
+        uncollectible=sum(unpaid_cash(view).values()) - _cash_in_refunds(view) + _withheld_in_error(view),
     )
 
 
@@ -271,6 +271,18 @@ def _unpaid_by_replacements(view: OrderView) -> int:
         if credit.order_id != view.order_id:
             converted[credit.order_id] += parcel_cash.withheld(view, credit)
     return sum({**converted, **view.process.unpaid_replacements}.values())
+
+
+def _withheld_in_error(view: OrderView) -> int:
+    """Return what claims up to release 0.5.0 withheld as unpaid cash, although a later payment had covered it."""
+    paid_late = sum(amount for _, amount in view.order.late_payments)
+    if not (paid_late and view.returns.credits):
+        return 0
+    unpaid = [number for number in view.fulfillments if is_unpaid_parcel(view, number)]
+    claims = {(view.order_id, item.opened.number) for number in unpaid for item in parcel_cash.claims(view, number)}
+    refunds = [credit for credit in view.returns.credits if (credit.order_id, credit.number) in claims]
+    withheld = sum(parcel_cash.withheld(view, credit) for credit in refunds)
+    return min(paid_late, max(0, withheld - sum(unpaid_cash(view).values())))
 
 
 def _not_withheld(view: OrderView) -> int:

@@ -6,6 +6,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.payments import parcel_cash
 from orderwright.domain.process.payments.balance import balance
 from tests.kit.reports import sales
 from tests.kit.shop.shop import Shop
@@ -58,3 +59,21 @@ def test_a_refused_replacement_reverses_the_tax_that_it_added(shop):
     shop.ship("again", outcome="returned")
     shop.do(c.ResolveParcel("again", resolution="refund"))
     assert sum(tax or 0 for (tax,) in sales(shop.store, "tax")) == before
+
+
+@pytest.mark.parametrize("is_from_earlier_release", [False, True])
+def test_lost_goods_that_were_added_and_paid_after_the_first_parcel_are_owed(shop, is_from_earlier_release):
+    order(shop, books_at="south")
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1"))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="book", quantity=1, amount=1190)], paid_by="Transfer"))
+    shop.ship(outcome="lost")
+    with pytest.MonkeyPatch.context() as patch:
+        if is_from_earlier_release:  # it counted the transfer toward the first parcel, so the claim refunded nothing
+            patch.setattr(parcel_cash, "_paid_after", lambda *_: 0)
+        shop.do(c.ResolveParcel("o1", parcel=2, resolution="refund"))
+    assert balance(shop.view("o1")).owed == 1190
+
+    shop.do(c.SettleMoneyOwed("o1", item="outside-1190", note="by transfer"))
+    money = balance(shop.view("o1"))
+    assert (money.owed, money.net_paid, sum(total for (total,) in sales(shop.store, "total"))) == (0, 5355, 5355)
