@@ -158,9 +158,9 @@ def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
 def test_the_cli_takes_the_choices_of_a_refund(operator):
     operator.place()
     operator.work()
-    operator.run("payments refund o1 --amount 5.00 --outside-gateway")
+    operator.run("payments refund o1 --amount 25.00 --outside-gateway")
     operator.run("payments refund o1 --line 2:1", code=3)
-    assert "refund EUR 25.00" in operator.run("payments refund o1 --line 2:1 --earlier-refunds deduct").stderr
+    assert "refund EUR 5.00" in operator.run("payments refund o1 --line 2:1 --earlier-refunds deduct").stderr
     assert "no open question" in operator.run("payments decide o1 refund-2 --earlier-refunds deduct", code=3).stderr
     assert "has deducted" in operator.run("payments withdraw o1 1", code=3).stderr
     operator.run("payments withdraw o1 2")
