@@ -68,6 +68,11 @@ def flaky_service(shop, every_s):
     openings = shop.openings()
     shop.world.error = shop.rng.choice(SERVER_ERRORS)
     shop.world.failure_rate = shop.rng.uniform(0.65, 0.9)
+    while every_s >= 1:  # until a retry succeeds, an unlucky order looks like a failing one (docs/reliability.md)
+        [order] = shop.submit(["good"], every_s=0)
+        shop.longest_wait([order])
+        if shop.world.calls_by_order[order] > 1:
+            break
     orders = shop.submit(["good"] * (150 if every_s < 1 else 20) + ["bad"] * shop.rng.choice([0, 4]), every_s=every_s)
     shop.longest_wait(orders)
     assert every_s >= 1 or shop.openings() > openings
