@@ -84,7 +84,7 @@ def cash_for_replacement(view: OrderView, settled: ReturnSettled) -> int:
         return 0
     units = by_line(settled.units)
     if not claim.parcel:  # the cancelled units of a replacement
-        return parcel_cash.price(view, units)
+        return parcel_cash.for_cancelled(view, units, settled.number)
     undelivered_at = view.fulfillments[claim.parcel].undelivered_at
     if not view.fulfillments[claim.parcel].undelivered or (undelivered_at and settled.at < undelivered_at):
         return 0
@@ -113,12 +113,12 @@ def report_unpaid_replacement(view: OrderView, paid: OrderView, now: datetime) -
     """Tell the `paid` order how much of its cash the replacement `view` does not collect."""
     if not (view.returns.link and view.placed.cash_on_delivery):
         return ()
-    cancelled = by_line(view.order.cancelled) - parcel_cash.reshipped_units(view, parcel_cash.NO_PARCEL)
-    amount = parcel_cash.price(view, cancelled) + sum(payer.unpaid_cash(view).values())
+    amount = parcel_cash.cancelled_unpaid(view) + sum(payer.unpaid_cash(view).values())
     for number in view.fulfillments:  # a claim for some units does not record the parcel as undelivered
         is_refused = any(item.reason == ParcelProblem.RETURNED for item in parcel_cash.claims(view, number))
         if is_refused and payer.is_awaited_parcel(view, number):  # a parcel that only lacks units collects all its cash
-            amount += parcel_cash.price(view, view.returns.claimed(number) - parcel_cash.reshipped_units(view, number))
+            refused = view.returns.claimed(number) - parcel_cash.reshipped_units(view, number)
+            amount += min(parcel_cash.price(view, refused), parcel_cash.shares(view).get(number, 0))
     if amount == paid.process.unpaid_replacements.get(view.order_id, 0):
         return ()
     event = ReplacementUnpaid(order_id=view.order_id, amount=paid.money(amount), at=now)

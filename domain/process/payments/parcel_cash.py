@@ -48,6 +48,21 @@ def passed_on(view: OrderView, number: int, reshipped: Counter[int]) -> int:
     return max(0, shares(view)[number] - max(other_goods, sum(withheld(view, credit) for credit in refunds)))
 
 
+def for_cancelled(view: OrderView, units: Counter[int], claim: int) -> int:
+    """Return the unpaid cash for a replacement's cancelled units in a claim. A payment counts for the last claims."""
+    earlier = [item.settlement for item in claims(view, NO_PARCEL) if item.settlement and item.opened.number < claim]
+    rest = _cancelled_cash(view) - sum(price(view, by_line(settled.units)) for settled in earlier)
+    return max(0, min(price(view, units), rest))
+
+
+def cancelled_unpaid(view: OrderView) -> int:
+    """Return the cash for a replacement's cancelled units that is neither paid nor passed on to another replacement."""
+    settlements = [item.settlement for item in claims(view, NO_PARCEL) if item.settlement]
+    resent = sum(for_cancelled(view, by_line(each.units), each.number) for each in settlements if each.replacement_id)
+    units = by_line(view.order.cancelled) - reshipped_units(view, NO_PARCEL)
+    return min(price(view, units), _cancelled_cash(view) - resent)
+
+
 def reshipped_units(view: OrderView, number: int, *, before: int | None = None) -> Counter[int]:
     """Return the units that staff sent again after the parcel was undelivered, up to the claim number `before`."""
     since = view.fulfillments[number].undelivered_at if number else None
@@ -93,6 +108,13 @@ def price(view: OrderView, units: Counter[int]) -> int:
     cash = view.returns.link.to_collect or placed.cash_on_delivery
     value = sum((line.discount or 1) * units[line.number] // line.quantity for line in placed.lines)
     return cash * value // sum(line.discount or 1 for line in placed.lines)
+
+
+def _cancelled_cash(view: OrderView) -> int:
+    """Return the price of a replacement's cancelled units, less the recorded payments that its other units leave over."""
+    recorded = sum(receipt.instead_of_cash for receipt in view.process.receipts)
+    used = price(view, +units_not_cancelled(view)) - sum(shares(view).values())
+    return max(0, price(view, by_line(view.order.cancelled)) - (recorded - used))
 
 
 def _total(view: OrderView, units: Counter[int], paid_afterward: int) -> int:

@@ -24,6 +24,7 @@ from orderwright.domain.process.payments import parcel_cash
 from orderwright.domain.process.payments.approved_refunds import approved_refunds
 from orderwright.domain.process.payments.capture_amounts import gross_value, paid_units, units_not_cancelled
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
+from orderwright.domain.returns import ReturnSettled
 from orderwright.domain.values import by_line
 
 CASH_ON_DELIVERY = "cash on delivery"
@@ -225,6 +226,7 @@ def reshipped_cash(view: OrderView) -> dict[str, int]:
     """Return each parcel's cash that replacements may still have to collect, by the key of the item that asks about it.
 
     This order does not see their deliveries. It relies on the answer, or on a refund of goods that they delivered.
+    A replacement whose goods are all refunded collects nothing more.
     """
     if view.returns.link or view.process.shop.last_read or not view.placed.cash_on_delivery:
         return {}
@@ -234,7 +236,8 @@ def reshipped_cash(view: OrderView) -> dict[str, int]:
         settlements = [item.settlement for item in parcel_cash.claims(view, number) if item.settlement]
         replacements = {settled.replacement_id for settled in settlements if settled.replacement_id}
         key = f"reshipped-{number}-{len(replacements)}"
-        if replacements - arrived and is_unpaid_parcel(view, number) and key not in view.process.dismissed:
+        refunded = {settled.replacement_id for settled in settlements if _is_refunded_whole(view, settled)}
+        if replacements - arrived - refunded and is_unpaid_parcel(view, number) and key not in view.process.dismissed:
             amounts[key] = parcel_cash.shares(view).get(number, 0) - unpaid_cash(view).get(number, 0)
     return {key: amount for key, amount in amounts.items() if amount}
 
@@ -262,6 +265,11 @@ def _cash(view: OrderView) -> tuple[int, int]:
     has_shipped_cancelled_goods = any(parcel.sent_report for parcel in view.fulfillments.values())
     charged = promise if has_shipped_cancelled_goods else sum(shares.values())
     return charged - awaited - sum(unpaid_cash(view).values()), awaited
+
+
+def _is_refunded_whole(view: OrderView, reshipment: ReturnSettled) -> bool:
+    refunds = [credit for credit in view.returns.credits if credit.order_id == reshipment.replacement_id]
+    return by_line(reshipment.units) <= by_line(units for credit in refunds for units in credit.units)
 
 
 def _unpaid_by_replacements(view: OrderView) -> int:
