@@ -40,6 +40,12 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
         yield FieldError(field="cash_on_delivery", reason="is more than `settled`; list the amount there too")
     elif order.cash_on_delivery and 0 < _paid_later(order) < order.cash_on_delivery:
         yield FieldError(field="cash_on_delivery", reason="is more than the parts of `settled` with `paid_later`")
+    elif _is_cash_part_ambiguous(order):
+        yield FieldError(
+            field="cash_on_delivery",
+            reason="may belong to a part of `settled` without `paid_later`; give it its own part with the same amount, "
+            "`paid_later`, and 'cash on delivery' as `by`",
+        )
     if order.wait_for_payment:
         yield from _wait_for_payment_errors(order, settled)
     if order.payment is None and settled < order.total:
@@ -59,6 +65,16 @@ def require_payable(order: OrderSubmission, check: PayableCheck) -> None:
 
 def _paid_later(order: OrderSubmission) -> int:
     return sum(part.amount for part in order.settled if part.paid_later)
+
+
+def _is_cash_part_ambiguous(order: OrderSubmission) -> bool:
+    """Return whether the cash on delivery may be an unmarked part, although the balance counts it among the marked ones."""
+    cash = order.cash_on_delivery
+    if not (cash and _paid_later(order)) or sum(part.amount for part in order.settled if not part.paid_later) < cash:
+        return False
+    candidates = [part for part in order.settled if part.amount == cash]
+    candidates = [part for part in candidates if part.by.casefold() == "cash on delivery"] or candidates
+    return not (candidates and all(part.paid_later for part in candidates))
 
 
 def _wait_for_payment_errors(order: OrderSubmission, settled: int) -> Iterator[FieldError]:

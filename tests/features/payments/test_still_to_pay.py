@@ -1,7 +1,7 @@
 """An order can wait for a transfer, and customers and staff learn what is still to pay. Orders cost EUR 43.90."""
 
 import json
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 
@@ -256,6 +256,23 @@ def test_a_replacement_is_called_free_only_if_the_cash_was_collected(shop, inbox
 def test_contradictory_payment_terms_are_refused(terms, reason):
     with pytest.raises(CommandRefused, match=reason):
         parse_order(json.dumps(order_document("o1", CUPS, POT, shipping=390, **terms)).encode())
+
+
+@pytest.mark.parametrize(
+    ("marked", "unmarked", "cash", "is_ambiguous"),
+    [
+        (("Invoice", 3000), ("Carrier", 1390), 1390, True),
+        (("Invoice", 2195), ("Carrier", 2195), 2195, True),
+        (("Invoice", 3000), ("Shop", 1390), 1000, True),
+        (("Carrier", 1390), ("Gift card", 3000), 1390, False),
+        (("Cash on delivery", 2195), ("Gift card", 2195), 2195, False),
+    ],
+)
+def test_cash_on_delivery_must_not_be_an_unmarked_part_beside_an_invoice(marked, unmarked, cash, is_ambiguous):
+    settled = [{"by": marked[0], "amount": marked[1], "paid_later": True}, {"by": unmarked[0], "amount": unmarked[1]}]
+    document = order_document("o1", CUPS, POT, shipping=390, settled=settled, cash_on_delivery=cash)
+    with pytest.raises(CommandRefused, match="its own part") if is_ambiguous else nullcontext():
+        parse_order(json.dumps(document).encode())
 
 
 def test_the_customer_of_an_unpaid_import_is_not_asked_for_money_that_the_shop_may_have(shop, inbox):
