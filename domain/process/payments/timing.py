@@ -19,7 +19,7 @@ from orderwright.domain.streams import fulfillment_id, payment_stream
 def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
     """Return when a preorder's first authorization is due, or None if it need not wait."""
     due = release_date(view)
-    if due is None or reserves_stock(view, policy):  # a paid preorder's authorization charges nothing
+    if due is None or _reserves_once_paid(view, policy):  # its authorization charges nothing
         return None
     # A checkout payment is verified at once, because a sync notices if it expires before the release date.
     from_checkout = [
@@ -40,6 +40,14 @@ def release_date(view: OrderView) -> datetime | None:
 
 def reserves_stock(view: OrderView, policy: Policy) -> bool:
     """Return whether this is a fully paid preorder that reserves its units until its release date."""
+    if not _reserves_once_paid(view, policy):
+        return False
+    is_paid_later = any(part.paid_later for part in (view.order.original or view.placed).settled)
+    return not (is_paid_later and balance(view).awaited)
+
+
+def _reserves_once_paid(view: OrderView, policy: Policy) -> bool:
+    """Return whether the preorder lacks at most a payment that staff record, which makes its `allocate` job due."""
     if not (policy.reserve_paid_preorders and release_date(view)):
         return False
     return not (balance(view).due or view.process.shop.is_unpaid())
