@@ -62,7 +62,12 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
         return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
     if reason is HoldReason.PAYMENT_REVIEW:
         refunded = payment.refunded_externally(total.currency)
-        cause = Text(total, " ordered, ", _format(view, balance(view).received), " paid")
+        money = balance(view)
+        paid = money.received
+        if not total.amount:  # the gateway has no share in the order
+            total = view.placed.total
+            paid += sum(part.amount for part in money.elsewhere if not part.paid_later)
+        cause = Text(total, " ordered, ", _format(view, paid), " paid")
         return cause + (Text(", ", _format(view, refunded), " refunded at the provider") if refunded else "")
     if reason is HoldReason.NO_WAREHOUSE:
         return _lack_of_warehouse(view)
