@@ -65,6 +65,9 @@ def refund(context: RequestContext, order_id: str) -> ViewResult:
             )
     if not entered.get(scope, True):
         raise CommandRefused("enter what to refund: an amount or a number of units", field=scope)
+    # The form says whether it asked, because a repeated submission would find its own refund in the order.
+    if scope is not RefundScope.ALL and "shows_earlier_refunds" in request.form and not earlier_refunds_answer(context):
+        raise CommandRefused("choose whether to deduct or ignore the earlier refunds", field="earlier_refunds")
     reason = choice(request, "reason", RefundReason)
     command = RefundOrder(
         order_id,

@@ -67,6 +67,14 @@ def test_the_refund_form_asks_about_an_earlier_refund(refunds, admin):
     assert refunds() == [500, 2500]
 
 
+@pytest.mark.parametrize(("answer", "paid"), [("deduct", 300), ("ignore", 800)])
+def test_a_refund_by_amount_needs_an_answer_if_the_form_asks(refunds, admin, answer, paid):
+    admin.submit("/refund/o1", "/refund/", amount_major="5")
+    assert 'id="error-earlier_refunds"' in admin.submit("/refund/o1", "/refund/", amount_major="8").text
+    admin.submit("/refund/o1", "/refund/", amount_major="8", earlier_refunds=answer)
+    assert refunds() == [500, paid]
+
+
 def test_a_refund_outside_the_gateway_is_listed_and_can_be_withdrawn(refunds, admin, shop):
     admin.submit("/refund/o1", "/refund/", amount_major="5", outside_gateway="on")
     assert "Refund 1" in admin.page("/order/o1").text
