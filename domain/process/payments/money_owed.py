@@ -97,9 +97,13 @@ def _checks_before_repaying(view: OrderView) -> Iterator[str]:
         return
     if view.payment.has_open_dispute():
         yield "Give nothing back that a dispute may return. "
+    if view.payment.needs_sync():
+        yield "Give nothing back until Orderwright has read the payment from the payment provider. "
     if returned := refunded_at_provider(view):
         yield Text(
-            view.money(returned), " went back at the provider; if that was for the same goods, withdraw your refund. "
+            view.money(returned),
+            " went back at the provider; if that was for the same goods, withdraw your refund and refund "
+            "only the difference. ",
         )
     if by_choice < outside_account(view).unsent:
         yield Text("You chose to repay ", view.money(by_choice), " of it yourself, for example as store credit. ")

@@ -44,7 +44,8 @@ def withdraw(view: OrderView, number: int, *, by: str, note: Note, now: datetime
     is_only_a_deduction = refund is not None and refund.is_fully_deducted and not gateway
     if refund and unpaid:
         _refuse_if_shop_may_pay(view)
-        _refuse_if_deducted(view, refund, unpaid)
+    if refund and (lapsing := unpaid + _unpaid_at_gateway(view, refund)):
+        _refuse_if_deducted(view, refund, lapsing)
     if unpaid or is_only_a_deduction:
         withdrawn = OutsideRefundWithdrawn(number=number, amount=view.money(unpaid), by=by, note=note, at=now)
         changes += on_process(view, withdrawn)
@@ -137,6 +138,17 @@ def _unpaid_outside(view: OrderView, refund: ApprovedRefund) -> int:
     return unpaid
 
 
+def _unpaid_at_gateway(view: OrderView, refund: ApprovedRefund) -> int:
+    """Return the unsent part that lowers the price, or 0 if another refund or a dispute may have paid it."""
+    part = refund.gateway
+    if part is None or part.may_repeat or view.payment.external_refunds or view.payment.disputes:
+        return 0
+    unsent = part.amount_in("owed", "refused", "bounced")
+    if part.is_itemized():
+        return unsent
+    return min(unsent, part.reduction()) if deductions(view).own else 0
+
+
 def _refuse_if_deducted(view: OrderView, refund: ApprovedRefund, unpaid: int) -> None:
     if refund.units or refund.shipping:
         deducted = by_line(units for settled in view.returns.settlements() for units in settled.already_refunded)
@@ -146,7 +158,8 @@ def _refuse_if_deducted(view: OrderView, refund: ApprovedRefund, unpaid: int) ->
         is_deducted = unpaid > earlier_refunds.refunded_by_amount(view)
     if is_deducted:
         raise CommandRefused(
-            f"a later refund has deducted refund {refund.number}, so the customer is owed it", field="number"
+            f"a later refund has deducted refund {refund.number}, so the customer is owed it; pay it instead",
+            field="number",
         )
 
 
