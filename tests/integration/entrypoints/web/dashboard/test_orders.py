@@ -361,7 +361,7 @@ def test_an_amount_and_the_shipping_of_a_prepaid_order_can_be_refunded_before_it
     assert "An amount, up to €44.99" in form
     assert "Everything" not in form
     admin.follow(admin.submit("/order/o1", "/refund/", scope="amount", amount_major="5.00"))
-    page = admin.follow(admin.submit("/order/o1", "/refund/", scope="lines", shipping="on"))
+    page = admin.follow(admin.submit("/order/o1", "/refund/", scope="lines", shipping="on", earlier_refunds="ignore"))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [500, 499]
     assert "Not yet refunded €9.99" in " ".join(page.split())
     assert "Shipping" not in admin.page("/refund/o1").text
