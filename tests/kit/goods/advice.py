@@ -46,7 +46,7 @@ class Desk(Facts):
         result = model.do(command, may_fail=False)
         if isinstance(command, c.ResolveParcel | c.ResolveCancelledReplacement) and command.shipping:
             model.paid_purchase(command.order_id).is_shipping_refunded = True
-        if getattr(command, "earlier_refunds", None) == "deduct":
+        if getattr(command, "earlier_refunds", None) == "deduct" and (result.effect.refunded or result.effect.owed):
             model.paid_purchase(command.order_id).goodwill = 0  # it is now a part of the refund for the goods
         if isinstance(command, c.RefundOrder) and command.amount is None:  # the shipping of a total loss
             purchase.is_shipping_refunded = True
