@@ -37,7 +37,6 @@ from orderwright.domain.process.payments.balance import (
     reductions_by_amount,
     surplus_funds,
 )
-from orderwright.domain.process.payments.capture_amounts import units_not_cancelled
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.payments.refund_limits import refund_limit
 from orderwright.domain.returns import EarlierRefunds
@@ -155,7 +154,7 @@ def about_money_owed(view: OrderView) -> OpenQuestion | None:
     """Ask about a refund by amount that resembles the price of cancelled goods, if outside money is owed for them."""
     if not (view.order.cancelled and view.placed.settled):
         return None
-    if not +units_not_cancelled(view):  # the customer gets everything back, whatever the answer
+    if not +values.units_not_cancelled(view):  # the customer gets everything back, whatever the answer
         return None
     account = outside_account(view)
     if account.transferred:  # the gateway pays for the cancelled goods, so `about_automatic_refund` asks
