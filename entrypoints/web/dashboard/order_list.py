@@ -54,7 +54,7 @@ TABS: Mapping[str, Mapping[str, str]] = {
     "Waiting for stock": {"backordered": "1"},
     "On hold": {"stage": "held"},
     "In transit": {"stage": "handed_over"},
-    "Awaiting payment": {"awaits_payment": "1"},
+    "Unpaid": {"awaits_payment": "1"},
     "Needs attention": {"stuck": "1"},
 }
 """The query parameters of each tab. An index serves each; see `queries/order_list.sql`."""

@@ -286,7 +286,7 @@ def test_each_tab_lists_its_orders_and_keeps_the_other_filters(staff):
         "Waiting for stock": ["wait"],
         "On hold": ["held"],
         "In transit": ["sent"],
-        "Awaiting payment": [],
+        "Unpaid": [],
         "Needs attention": ["held"],
     }
     statuses = ["not charged cancelled", "paid in transit", "approved on hold", "approved waiting for stock", "to ship"]
