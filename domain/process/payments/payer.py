@@ -282,15 +282,15 @@ def _unpaid_by_replacements(view: OrderView) -> int:
 
 
 def _withheld_in_error(view: OrderView) -> int:
-    """Return what claims up to release 0.5.0 withheld as unpaid cash, although a later payment had covered it."""
-    paid_late = sum(amount for _, amount in view.order.late_payments)
-    if not (paid_late and view.returns.credits):
+    """Return what claims withheld beyond the cash that stays unpaid, as after another lost parcel has arrived."""
+    paid_otherwise = max(view.placed.total.amount, view.placed.settled_elsewhere()) - view.placed.cash_on_delivery
+    if not (paid_otherwise and view.returns.credits):
         return 0
     unpaid = [number for number in view.fulfillments if is_unpaid_parcel(view, number)]
     claims = {(view.order_id, item.opened.number) for number in unpaid for item in parcel_cash.claims(view, number)}
     refunds = [credit for credit in view.returns.credits if (credit.order_id, credit.number) in claims]
     withheld = sum(parcel_cash.withheld(view, credit) for credit in refunds)
-    return min(paid_late, max(0, withheld - sum(unpaid_cash(view).values())))
+    return min(paid_otherwise, max(0, withheld - sum(unpaid_cash(view).values())))
 
 
 def _not_withheld(view: OrderView) -> int:

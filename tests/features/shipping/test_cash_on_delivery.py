@@ -610,3 +610,14 @@ def test_in_any_sequence_staff_repay_no_more_than_was_paid_and_the_sales_are_the
         assert owed <= paid == gift_card + collected
         repay(shop)
         assert sales(shop)[0] == paid - owed
+
+
+def test_a_gift_card_is_repaid_if_the_parcel_whose_cash_a_claim_withheld_arrives(shop):
+    split_order(shop, gift_card=600)
+    for number in (1, 2):
+        shop.do(c.ShipParcel("o1", parcel=number))
+        shop.do(c.RecordDelivery("o1", parcel=number, outcome="lost"))
+    shop.do(c.ResolveParcel("o1", parcel=1, resolution="refund", shipping=True))
+    shop.do(c.RecordDelivery("o1", parcel=2, outcome="delivered", correct=True))
+    paid, owed = paid_and_owed(shop)
+    assert (paid - owed, owed) == (POT["amount"], 600)
