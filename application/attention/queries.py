@@ -298,7 +298,7 @@ def _count_request(row: AttentionRow) -> tuple[str, str, tuple[Action, ...]]:
 def _overdue_call(row: AttentionRow) -> tuple[str, str, tuple[Action, ...]]:
     dependency, _, worker = row.subject.partition(" ")
     problem = f"The call to {describe_step(row.step, dependency)} has exceeded its time limit and is still running"
-    advice = f"If it does not end, restart the worker {worker}. Until then, the step is neither repeated nor undone."
+    advice = f"If it does not end, restart the process {worker}. Until then, the step is neither repeated nor undone."
     return problem, advice, (Action(ActionName.SHOW_ORDER, row.order_id),)
 
 

@@ -41,6 +41,7 @@ def example(name):
         quantity=2,
         delivery="PO 7",
         service="main",
+        earlier_refunds="deduct" if name is ActionName.DECIDE_REFUND else None,
     )
 
 

@@ -180,7 +180,7 @@ def test_a_person_hears_of_a_run_until_it_ends(site):
     [item] = site.items()
     assert (item.kind, item.order_id) == ("custom_step", "slow")
     assert item.problem == "The call to run the step erp has exceeded its time limit and is still running"
-    assert "restart the worker first" in item.action
+    assert "restart the process first" in item.action
     assert "refused or late steps" in [finding.check for finding in run_checks(site.runtime.queries.attention)]
     site.erp.gate.set()
     site.await_outcome("cancelled")

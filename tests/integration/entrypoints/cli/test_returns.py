@@ -41,7 +41,10 @@ def cli(database, monkeypatch, tmp_path):
 def test_a_return_a_reshipment_and_its_refund_are_listed(shop, cli, database):
     assert "o1: return 1 was created and approved (1 x cup)" in cli("returns create o1 --line 1:1").output
     assert "refund EUR 2.33, add 1 x cup at north" in cli("returns receive o1 1 --restock --refund --fee 1.00").output
-    assert "create order #7 at no extra charge" in cli("parcels reship o1 --problem damaged --line 2:1 --replacement-id #7").output
+    assert (
+        "create order #7 at no extra charge"
+        in cli("parcels reship o1 --problem damaged --line 2:1 --replacement-id #7").output
+    )
     drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert "refund EUR 30.00" in cli("parcels refund #7 --problem lost").output
     cli("returns create o1 --all --requested")

@@ -14,7 +14,7 @@ MACHINERY = re.compile(r"`|orderwright |--[a-z]|\w_\w|\(s\)|dead letter|\bworker
 SOURCES = [
     *ROOT.glob("domain/process/*/attention.py"),
     *ROOT.glob("domain/process/attention/*.py"),
-    *(ROOT / f"domain/process/payments/{name}.py" for name in ("money_owed", "fraud_alerts")),
+    *(ROOT / f"domain/process/payments/{name}.py" for name in ("money_owed", "refund_attention", "fraud_alerts")),
     ROOT / "domain/process/returns/compensation_advice.py",
     ROOT / "domain/process/shipping/goods_checks.py",
     ROOT / "application/attention/queries.py",
