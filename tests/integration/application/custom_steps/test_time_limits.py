@@ -110,6 +110,11 @@ class Installation:
             self.stack.callback(action)
         return process.worker
 
+    def cancel(self):
+        """Wait until a worker has cancelled the units. Until then, an interrupted run is repeated."""
+        self.client.execute(CancelOrder("slow"))
+        await_that(lambda: all(job.key.step is not Step.CANCEL for job in self.store.runs("slow")), interval_s=0.05)
+
     def await_outcome(self, outcome, order_id="slow"):
         await_that(lambda: self.client.get_order(order_id).outcome == outcome, interval_s=0.05)
 
@@ -151,7 +156,7 @@ def test_a_coroutine_is_cancelled_at_its_limit_before_the_next_attempt(site):
 def test_no_worker_repeats_or_undoes_a_run_that_is_still_going(site, form):
     await_abandonment(site.start(getattr(site.erp, form), SHORT))
     site.add_worker("second")
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     site.deliver_another_order()
     assert site.erp.history == ["started"]
     site.erp.gate.set()
@@ -175,7 +180,7 @@ def test_a_steps_own_limit_replaces_the_general_one_also_for_probes(site):
 
 def test_a_person_hears_of_a_run_until_it_ends(site):
     site.start(site.erp.blocks, SHORT)
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     await_that(site.items, interval_s=0.05)
     [item] = site.items()
     assert (item.kind, item.order_id) == ("custom_step", "slow")
@@ -193,7 +198,7 @@ def test_a_person_hears_of_an_undo_that_does_not_end(site):
         return StepResult.pending()
 
     site.start(waits, SHORT, undo=site.erp.blocks)
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     await_that(site.items, interval_s=0.05)
     assert "undo the step erp" in site.items()[0].problem
     assert site.erp.history == ["pending", "started"]
@@ -214,7 +219,7 @@ def test_a_run_that_never_ends_does_not_block_a_job_that_must_run_alone(site):
 @pytest.mark.parametrize("limit", [SHORT, LONG], ids=["overdue", "in time"])
 def test_a_worker_that_lost_its_lease_keeps_the_job_of_a_running_call(site, limit):
     worker = site.start(site.erp.blocks, limit)
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     site.sql("UPDATE holders SET expires_at = clock_timestamp()")
     former = worker.lease.current.epoch
     worker.lease.renew()
@@ -231,7 +236,7 @@ def test_a_worker_that_lost_its_lease_keeps_the_job_of_a_running_call(site, limi
 
 def test_a_worker_that_lost_its_lease_cancels_its_coroutines(site):
     worker = site.start(site.erp.awaits, LONG)
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     site.sql("UPDATE holders SET expires_at = clock_timestamp()")
     worker.lease.renew()
     site.await_outcome("cancelled")
@@ -257,7 +262,7 @@ def test_a_shutdown_does_not_release_the_job_of_a_running_call(site):
 def test_other_workers_leave_a_disconnected_worker_time_to_reclaim_a_running_call(site):
     worker = site.start(site.erp.blocks, LONG, lease_s=600)
     site.add_worker("second")
-    site.client.execute(CancelOrder("slow"))
+    site.cancel()
     site.sql("UPDATE holders SET expires_at = clock_timestamp() WHERE name = 'first'")
     await_that(lambda: site.job().state == "ready")
     assert site.job().due_at > site.store.now() + timedelta(seconds=1)
