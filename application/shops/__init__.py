@@ -18,8 +18,12 @@ and appears on the needs-attention list. States of a conflict:
     absent --rule finds it--> listed --operator releases or dismisses it--> decided
     listed or decided --the difference in its subject is gone--> resolved
 
-A conflict without a subject reports something that has happened, so it is never resolved. A rule recognizes a
-finding that it has already reported by the conflict's `cause`, so a new wording asks nobody again.
+A conflict without a subject reports something that has happened. It is resolved only if it is about a shipment, and an
+operator confirms that the goods have left. A rule recognizes a finding that it has already reported by the conflict's
+`cause`, so a new wording asks nobody again.
+
+Goods that leave without Orderwright have one path each. Those of an imported order leave in a parcel (`departed_goods`).
+Those that have no order here are stock adjustments (`counter_sales`). `later_stock` tells both whether to deduct them.
 
 Invariants:
 

@@ -90,6 +90,7 @@ class OrderSnapshot:
     - `number`: the number by which the shop and the customer know the order, if that is not `exported.number()`.
     - `paid_at`: when the first payment was made or authorized, if the shop shows one.
     - `completed_at`: when the shop completed the order, if the platform records that.
+    - `is_completed_at_checkout`: that was so soon after the checkout or its online payment that a plugin may have done it.
     - `is_sold_in_person`: the order has no shipping method, and either staff entered it or it has no address. Its
       `counter_movements` apply only if it is not imported.
     - `as_counter_sale`: the movements that an earlier read may have booked, before staff added an address or a shipment.
@@ -130,6 +131,7 @@ class OrderSnapshot:
     number: str = ""
     paid_at: datetime | None = None
     completed_at: datetime | None = None
+    is_completed_at_checkout: bool = False
     is_sold_in_person: bool = False
     reason: str = ""
     needs_attention: bool = False

@@ -16,8 +16,8 @@ from orderwright.application.commands.result import Status
 from orderwright.application.commands.stock_command import StockContext, StockPlan
 from orderwright.application.ports.shop_store import ShopStore
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot
+from orderwright.application.shops.later_stock import LaterStock
 from orderwright.application.shops.pass_report import Outcome
-from orderwright.application.stock import count_stock
 from orderwright.application.stock.commands import AdjustStock
 from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Component
@@ -157,19 +157,14 @@ class _AdjustForCounter(AdjustStock):
         stream = command.stream()
         at = min(command.movement.at, context.now)
         stock = context.stock[stream]
-        later_events = [row.event for row in context.store.read(context.store.stock.versions_before({stream: at}))]
-        if any(isinstance(event, stocks.StockCounted) and event.counted_at >= at for event in later_events):
-            return [StockPlan()]
-        is_retracked = any(isinstance(event, stocks.StockTrackingChanged) and event.at >= at for event in later_events)
-        if is_retracked or not stock.is_tracked:
+        rows = context.store.read(context.store.stock.versions_before({stream: at}))
+        later = LaterStock(at, [row.event for row in rows])
+        if later.is_counted() or later.opened_at() or not stock.is_tracked:
             return [StockPlan()]
         if command.movement.needs_count:
             raise _Unconfirmed("the order was never imported. Record a stock count of the SKU")
-        for event in later_events:
-            if isinstance(event, stocks.StockAdjusted) and event.quantity * command.quantity > 0:  # the same sign
-                is_manual = event.reason != count_stock.REASON and not event.by.startswith("shop:")
-                if is_manual:
-                    raise CommandRefused("a later adjustment may already cover it. Record a stock count of the SKU")
+        if later.may_include(command.quantity):
+            raise CommandRefused("a later adjustment may already cover it. Record a stock count of the SKU")
         if stock.on_hand + command.quantity < 0:
             raise CommandRefused(f"only {stock.on_hand} were on hand. Record a stock count of the SKU")
         adjust = stocks.Adjust(quantity=command.quantity, reason=command.reason, by=context.actor, at=at)

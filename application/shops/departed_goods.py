@@ -1,4 +1,4 @@
-"""Record that an order's goods have left without Orderwright, because the shop has completed the order.
+"""Record that an order's goods have left without Orderwright, because the shop has completed or shipped them.
 
 A parcel that staff could have shipped leaves as it is. All other units leave in one new parcel that needs no label, so
 the sale counts like any other. That parcel deducts a SKU only if no later count or opening stock already omits its units.
@@ -14,8 +14,9 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.orders.commands import ReleaseOrder
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops import shipments
-from orderwright.application.shops.api import OrderSnapshot, Shipment
+from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
+from orderwright.application.shops.later_stock import LaterStock
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
@@ -25,23 +26,35 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, on_stock
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopOrderRead
+from orderwright.domain.process.core.shop_connection import (
+    STATUS_HOLD,
+    ShopConflictResolved,
+    ShopOrderRead,
+    ShopShipment,
+)
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value
 from orderwright.domain.process.payments.steps import begin_authorize
-from orderwright.domain.process.shops.changes import can_still_ship, departure_questions, has_shipped
+from orderwright.domain.process.shops.changes import (
+    can_still_ship,
+    conflict_key,
+    departure_questions,
+    has_shipped,
+    is_completed_in_shop,
+    unshipped_physical_units,
+)
 from orderwright.domain.process.stock.backorders import update_queues
 from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
-from orderwright.domain.process.stock.sourcing import candidate_warehouses, split_physical_and_digital
+from orderwright.domain.process.stock.sourcing import candidate_warehouses
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units, by_line, by_sku, subtract_units, take_sku
+from orderwright.domain.values import Units, by_line, by_sku, common_units, subtract_units, take_sku
 
-_NO_TRACKING = Shipment(id="")
+_ALL_GOODS = ShopShipment(id="")
 
 
 @dataclass(frozen=True, kw_only=True)
 class ConfirmGoodsLeft(OrderCommand):
-    """Record that all unshipped goods of an order have left, after the connected shop has completed it.
+    """Record that the goods have left which the connected shop shows as shipped, with the shop's tracking numbers.
 
     This command buys no label and moves no money.
     """
@@ -64,10 +77,13 @@ class ConfirmGoodsLeft(OrderCommand):
         draft = Draft(view, last_read, context)
         for conflict in questions.values():
             draft.run(ReleaseOrder, name=conflict.hold)
-        completed_at = _completed_at(context)
-        _record(draft, completed_at, _NO_TRACKING)
-        for number in draft.view.fulfillments.keys() - view.fulfillments.keys():
-            _ask_to_count_again(draft, number, completed_at)
+        for conflict in questions.values():
+            _confirm(draft, conflict.shipment or _ALL_GOODS, _completed_at(context) or conflict.at)
+        if is_completed_in_shop(view):
+            _confirm(draft, _ALL_GOODS, _completed_at(context) or context.now)
+        for number in view.process.shop.unresolved():
+            if conflict_key(number) in questions:
+                draft.record(ShopConflictResolved(number=number, at=context.now))
         return draft.changes
 
     def effect(self, change: Transition) -> Effect:
@@ -83,8 +99,9 @@ def unshipped_skus(view: OrderView) -> set[str]:
 def is_certain(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether the shop's completion shows that goods have left which nobody has begun to ship here.
 
-    Some plugins complete every order at its payment, so a delivery counts only with a tracking number. With several
-    parcels, a completion may mean only the first. After a refund, it is unknown which units have left.
+    Some plugins complete every order at its payment, so a delivery counts only with a tracking number, and a pickup
+    only if it was completed later. With several parcels, a completion may mean only the first. After a refund, it is
+    unknown which units have left.
     """
     view = draft.view
     if not shipments.is_newly_completed(draft, order):
@@ -95,17 +112,18 @@ def is_certain(draft: Draft, order: OrderSnapshot) -> bool:
     is_in_doubt = order.refunded or order.payment_warnings or view.order.holds.keys() - {STATUS_HOLD}
     if not can_still_ship(view) or is_begun or is_changing or is_in_doubt:
         return False
+    is_collected = view.placed.service is orders.Service.PICK_UP and not order.is_completed_at_checkout
     if not order.shipments:
-        return order.is_sold_in_person or view.placed.service is orders.Service.PICK_UP
+        return order.is_sold_in_person or is_collected
     shipment, *others = order.shipments
     is_ours = draft.last_read.status in shipments.ACTIVE  # otherwise another location may have shipped it
     is_whole = not others and (not shipment.units or dict(shipment.units) == dict(+draft.to_ship()))
-    return is_ours and is_whole and bool(shipment.tracking or view.placed.service is orders.Service.PICK_UP)
+    return is_ours and is_whole and bool(shipment.tracking or is_collected)
 
 
 def follow(draft: Draft, order: OrderSnapshot, *, counter_warehouse: str) -> None:
     """Record the departure that `is_certain` has found. If that is refused, `follow_shipments` asks an operator."""
-    shipment = order.shipments[0] if order.shipments else _NO_TRACKING
+    shipment = shipments.as_stored(draft, order.shipments[0]) if order.shipments else _ALL_GOODS
     attempt = Draft(draft.view, draft.last_read, draft.context)
     savepoint = draft.context.stock.savepoint()
     try:
@@ -119,9 +137,9 @@ def follow(draft: Draft, order: OrderSnapshot, *, counter_warehouse: str) -> Non
         draft.add(attempt.changes)
 
 
-def _completed_at(context: CommandContext) -> datetime:
-    """Return when the shop last changed the order to completed."""
-    completed_at = context.now
+def _completed_at(context: CommandContext) -> datetime | None:
+    """Return when the shop last changed the order to completed, if it still is."""
+    completed_at = None
     for read in reversed(context.recorded(ShopOrderRead)):
         if read.status != "completed":
             break
@@ -129,10 +147,17 @@ def _completed_at(context: CommandContext) -> datetime:
     return completed_at
 
 
+def _confirm(draft: Draft, shipment: ShopShipment, left_at: datetime) -> None:
+    known = set(draft.view.fulfillments)
+    _record(draft, left_at, shipment)
+    for number in draft.view.fulfillments.keys() - known:
+        _ask_to_count_again(draft, number, left_at)
+
+
 def _record(
-    draft: Draft, left_at: datetime, shipment: Shipment, counter: str = "", *, is_in_person: bool = False
+    draft: Draft, left_at: datetime, shipment: ShopShipment, counter: str = "", *, is_in_person: bool = False
 ) -> None:
-    """Hand over all unshipped goods. The shop already knows, so it gets no report. Raises `CommandRefused`."""
+    """Hand over the shipment's unshipped goods. The shop already knows, so it gets no report. Raises `CommandRefused`."""
     view = draft.view
     context = draft.context
     is_at_service = any(parcel.open or (parcel.picking and parcel.pick) for parcel in view.unshipped_parcels().values())
@@ -145,13 +170,18 @@ def _record(
 
     unreported_before = shipments.unreported_parcels(draft).keys()
     of_staff = shipments.staff_parcels(view)
+    units = unshipped_physical_units(view)
+    if shipment.units is not None:
+        units = common_units(units, shipment.units)
     for number, parcel in view.unshipped_parcels().items():
-        if number in of_staff and (shipment.tracking or parcel.tracking or not parcel.needs_label()):
+        in_parcels = subtract_units(units, draft.view.order.to_plan())
+        can_ship = number in of_staff and (shipment.tracking or parcel.tracking or not parcel.needs_label())
+        if can_ship and not subtract_units(parcel.units, units):
             ship = ShipParcel(draft.order_id, parcel=number, tracking=shipment.tracking, carrier=shipment.carrier)
             draft.add(ship.decide(draft.view, context))
-        else:
+            units = subtract_units(units, parcel.units)
+        elif common_units(parcel.units, in_parcels):  # a worker allocates its other units again
             draft.add(withdraw_parcel(draft.view, number, "left without Orderwright", context))
-    units, _ = split_physical_and_digital(draft.view.order)
     if units:
         number = _plan_parcel(draft, units, counter, is_in_person=is_in_person)
         report = fulfillments.ReportShipped(
@@ -205,14 +235,15 @@ def _deduct(draft: Draft, number: int, left_at: datetime) -> None:
     doubtful: list[Units] = []
     for sku, quantity in sorted(by_sku(parcel.units).items()):
         stream = stock_stream(parcel.warehouse(), sku)
-        if not context.stock[stream].is_tracked or _is_already_omitted(draft, stream, sku, left_at):
+        later = LaterStock(left_at, context.stock_events_since(stream, left_at))
+        if not context.stock[stream].is_tracked or _is_already_omitted(draft, sku, later):
             continue
         deducted = _in_stock(context, parcel.warehouse(), sku, quantity)
         if deducted:
             allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=order_id, quantity=deducted)
             draft.add(on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id)))
         undeducted += take_sku(parcel.units, sku, quantity - deducted)
-        if deducted == quantity and any(map(_is_write_off, context.stock_events_since(stream, left_at))):
+        if deducted == quantity and later.may_include(-quantity):
             doubtful += take_sku(parcel.units, sku, quantity)
     draft.add(request_check(draft.view, number, "undeducted", undeducted, context))
     draft.add(request_check(draft.view, number, "deduction", doubtful, context))
@@ -229,22 +260,14 @@ def _ask_to_count_again(draft: Draft, number: int, completed_at: datetime) -> No
     draft.add(request_check(draft.view, number, "deduction", counted, draft.context))
 
 
-def _is_write_off(event: object) -> bool:
-    return isinstance(event, stocks.StockAdjusted) and event.quantity < 0 and not event.by.startswith("shop:")
-
-
-def _is_already_omitted(draft: Draft, stream: str, sku: str, left_at: datetime) -> bool:
+def _is_already_omitted(draft: Draft, sku: str, later: LaterStock) -> bool:
     """Return whether the recorded stock stems from a count or an opening stock after the goods had left."""
     context = draft.context
     placed = draft.view.placed
-    counted_at = context.stock[stream].counted_at
-    if counted_at and counted_at >= left_at:
+    if later.is_counted():
         return True
-    later = context.stock_events_since(stream, left_at)
-    openings = [event.at for event in later if isinstance(event, stocks.StockTrackingChanged)]
-    if (
-        openings
-    ):  # to WooCommerce's quantity, the connector adds the units of the orders that are imported and unshipped
-        return placed.shop.lower() != "woocommerce" or openings[-1] < placed.placed_at
+    opened_at = later.opened_at()
+    if opened_at:  # the connector adds the units of imported, unshipped orders to WooCommerce's quantity
+        return placed.shop.lower() != "woocommerce" or opened_at < placed.placed_at
     streams = [stock_stream(warehouse.id, sku) for warehouse in context.warehouses]
-    return not context.stock_moved_by(streams, left_at)
+    return not context.stock_moved_by(streams, later.since)

@@ -20,6 +20,7 @@ from orderwright.domain.process.core.shop_connection import (
     ShopEdit,
     ShopLine,
     ShopOrderRead,
+    ShopShipment,
 )
 from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_key, open_conflicts
@@ -68,13 +69,14 @@ class Draft:
         *,
         once_per: str = "",
         is_shipped: bool = False,
+        shipment: ShopShipment | None = None,
         is_payment_in_doubt: bool = False,
         replaces: str = "",
     ) -> None:
         """Ask an operator to decide, and hold whatever has not shipped. `description` must not contain personal data.
 
         `once_per` is a cause that raises only one conflict. `replaces` is the subject of a conflict whose hold this
-        one takes over. `ShopConflictDetected` defines the other flags.
+        one takes over. `ShopConflictDetected` defines the other arguments.
         """
         if once_per and self.has_conflict(once_per, description):
             return
@@ -83,6 +85,7 @@ class Draft:
             description=description,
             hold=hold,
             is_shipped=is_shipped,
+            shipment=shipment,
             is_payment_in_doubt=is_payment_in_doubt,
             cause=once_per,
             at=self.context.now,

@@ -168,7 +168,8 @@ def _may_send(
         or view.process.shop_changes
         or about_money_owed(view)
         or beyond_gateway(view)  # releases up to 0.5.0 did not list this debt, so it may be old and repaid
-        or any(each.is_shipped or each.is_payment_in_doubt or subject_of(each) == MISSING for each in shop.conflicts)
+        or any(each.is_shipped for each in shop.unresolved().values())
+        or any(each.is_payment_in_doubt or subject_of(each) == MISSING for each in shop.conflicts)
     )
     return is_paid and is_total_unchanged and not (has_new_refund or has_other_refund or has_doubt)
 

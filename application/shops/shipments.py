@@ -3,16 +3,20 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import islice
 
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
 from orderwright.application.shops.draft import Draft
-from orderwright.domain.bundles import as_ordered
+from orderwright.domain.bundles import as_ordered, component_units
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported
+from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported, ShopShipment
 from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.values import common_units
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""
@@ -41,7 +45,7 @@ def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
         _follow_shipment(draft, replace(shipment, units=draft.to_ship()) if covers_rest else shipment, is_ours=is_ours)
     has_new_conflict = conflicts != draft.view.process.shop.conflicts
     if is_newly_completed(draft, order) and draft.unshipped() and not has_new_conflict:
-        _follow_completion(draft)
+        _follow_completion(draft, order)
     elif is_newly_completed(draft, order) and _expects_only_cancelled_goods(draft, order) and not has_new_conflict:
         draft.conflict("the order was completed in the shop, but its goods are cancelled here", is_shipped=True)
     if draft.is_first_read() and order.status == "completed":  # the customer was told before the shop was connected
@@ -202,7 +206,32 @@ def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None
     goods = [f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in shipment.units.items()]
     tracking = f"tracking number {shipment.tracking}" if shipment.tracking else ""
     details = "; ".join(filter(None, [", ".join(goods[:10]), tracking]))
-    draft.conflict(f"the shop has a shipment that matches no parcel ({details or 'no details'})", is_shipped=True)
+    description = f"the shop has a shipment that matches no parcel ({details or 'no details'})"
+    draft.conflict(description, is_shipped=True, shipment=as_stored(draft, shipment, is_ours=is_ours))
+
+
+def as_stored(draft: Draft, shipment: Shipment, *, is_ours: bool = True) -> ShopShipment:
+    """Describe the shipment by the unshipped units that it names. Omit a tracking number or carrier that is invalid."""
+    lines = Counter[int]()
+    for line_id, unshipped in draft.unshipped().items():
+        lines.update(islice(sorted(unshipped.elements()), shipment.units.get(line_id, 0)))
+    order = draft.view.order
+    named = component_units(draft.view.placed.bundles, lines.items())
+    return ShopShipment(
+        id=shipment.id,
+        tracking=shipment.tracking if _is_valid(draft, tracking=shipment.tracking) else "",
+        carrier=shipment.carrier if _is_valid(draft, carrier=shipment.carrier) else "",
+        units=common_units(open_units(order, draft.view.handed_over()), named) if shipment.units else None,
+        may_be_elsewhere=not is_ours,
+    )
+
+
+def _is_valid(draft: Draft, *, tracking: str = "", carrier: str = "") -> bool:
+    try:
+        ShipParcel(draft.order_id, tracking=tracking, carrier=carrier)
+    except CommandRefused:
+        return False
+    return True
 
 
 def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Mapping[int, int] | None]]:
@@ -217,11 +246,13 @@ def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Ma
             yield number, {min(lines[line_id]): count for line_id, count in shipment.units.items()}
 
 
-def _follow_completion(draft: Draft) -> None:
+def _follow_completion(draft: Draft, order: OrderSnapshot) -> None:
     """Ship the order's only parcel if it is on the pick list. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
         has_all_units = parcel.picking and draft.totals(parcel.units) == draft.to_ship()
-        if has_all_units and not unreported_parcels(draft) and not draft.view.order.holds:
+        is_untouched_delivery = not (parcel.packed or parcel.printouts or parcel.is_pickup())
+        may_be_plugin = order.is_completed_at_checkout and is_untouched_delivery
+        if has_all_units and not (may_be_plugin or unreported_parcels(draft) or draft.view.order.holds):
             refusal = draft.run(ShipParcel, parcel=number)
             if not refusal:
                 return

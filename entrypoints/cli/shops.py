@@ -124,7 +124,7 @@ def accept(
 
 @command(app, "shipped", options=WRITE_OPTIONS)
 def shipped(cli: Cli, *, order_id: OrderId) -> int:
-    """Confirm that the goods of an order that the shop has completed have left. This command buys no label."""
+    """Confirm that the goods have left which the shop shows as completed or shipped. This command buys no label."""
     from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
 
     return execute(cli, ConfirmGoodsLeft(checked_id(order_id)))

@@ -201,6 +201,19 @@ class ShopEdit(Struct, frozen=True, kw_only=True, omit_defaults=True):
     texts: tuple[Note, ...] = ()
 
 
+class ShopShipment(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A shipment in the connected shop that matches no parcel. `units` is None if the shop does not name them.
+
+    `may_be_elsewhere` means that another location can have shipped it, because the order was not ready to ship here.
+    """
+
+    id: str
+    tracking: str = ""
+    carrier: str = ""
+    units: tuple[Units, ...] | None = None
+    may_be_elsewhere: bool = False
+
+
 class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any.
 
@@ -208,12 +221,12 @@ class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaul
     means that the unshipped goods may not be paid for.
 
     A conflict with a `subject`, such as `lines` or `address`, is resolved when that difference is gone. Any other lasts
-    until an operator decides. `edit` is what an operator can accept.
+    until an operator decides. `edit` is what an operator can accept, and `shipment` what an operator can confirm.
 
     `cause` has the kind and the values of a finding that later reads repeat, so that it raises only one conflict.
     """
 
-    SCHEMA = 5
+    SCHEMA = 6
 
     description: str
     hold: str
@@ -223,6 +236,7 @@ class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaul
     subject: str = ""
     edit: ShopEdit | None = None
     cause: str = ""
+    shipment: ShopShipment | None = None
 
     def _summary(self) -> str:
         return stored_text(self.description)

@@ -21,6 +21,7 @@ from orderwright.domain.process.shops.changes import (
     can_still_ship,
     conflict_hold_label,
     departure_questions,
+    goods_in_question,
     goods_revision,
     goods_to_ship,
     has_shipped,
@@ -29,7 +30,6 @@ from orderwright.domain.process.shops.changes import (
 )
 from orderwright.domain.text import Text, upper_first
 
-_SHIPPED_IN_SHOP = "If the goods have left, cancel them here, and write them off if they came from your stock."
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
 
 
@@ -80,13 +80,21 @@ def _held_conflict_advice(view: OrderView, key: str, conflict: ShopConflictDetec
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
     goods = goods_to_ship(view)
     if key in departure_questions(view):
+        confirm = Action(ActionName.CONFIRM_GOODS_LEFT, view.order_id, when=Condition.PARCEL_LEFT)
         question = Text(
-            "Have the goods left? If they have, confirm that. Otherwise release the hold, which ships ", goods, "."
+            "Have the goods left? Confirming that records ",
+            goods_in_question(view),
+            " as shipped. Otherwise release the hold, which ships ",
+            goods,
+            ".",
         )
-        return question, (Action(ActionName.CONFIRM_GOODS_LEFT, view.order_id, when=Condition.PARCEL_LEFT), release)
-    if conflict.is_shipped or conflict.is_payment_in_doubt:
+        if conflict.shipment and conflict.shipment.may_be_elsewhere:
+            elsewhere = " If another location has shipped them from its own stock, cancel them here instead."
+            return Text(question, elsewhere), (confirm, release, cancel)
+        return question, (confirm, release)
+    if conflict.is_payment_in_doubt:
         advice: str = Text(
-            _SHIPPED_IN_SHOP if conflict.is_shipped else _PAYMENT_IN_DOUBT,
+            _PAYMENT_IN_DOUBT,
             f' Release the hold "{conflict_hold_label(conflict.hold)}" only for goods that must still ship: it ships ',
             goods,
             ".",

@@ -9,7 +9,7 @@ from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopEdit
 from orderwright.domain.text import Text, Wording
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units, common_units, subtract_units
 
 UNPAID_SUFFIX = " (unpaid at import)"
 """The suffix of `SettledElsewhere.by` for an order that was imported unpaid. It is stored, so it must never change."""
@@ -74,11 +74,32 @@ def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
 
 
 def departure_questions(view: OrderView) -> dict[str, ShopConflictDetected]:
-    """Return, by item key, the open conflicts that ask whether the goods of a completed order have left."""
+    """Return, by item key, the open conflicts that ask whether goods have left which the shop shows as shipped."""
+    conflicts = open_conflicts(view) if can_still_ship(view) else {}
+    return {key: each for key, each in conflicts.items() if each.is_shipped and each.hold and _asked_units(view, each)}
+
+
+def goods_in_question(view: OrderView) -> str:
+    """Name the goods that have left if the answer to the departure questions is yes."""
+    asked = [units for conflict in departure_questions(view).values() for units in _asked_units(view, conflict)]
+    return format_units(as_ordered(view.placed.bundles, common_units(unshipped_physical_units(view), asked)))
+
+
+def unshipped_physical_units(view: OrderView) -> tuple[Units, ...]:
+    digital = {line.number for line in view.placed.lines if line.digital}
+    return tuple(units for units in open_units(view.order, view.handed_over()) if units.line not in digital)
+
+
+def is_completed_in_shop(view: OrderView) -> bool:
     read = view.process.shop.last_read
-    if not (read and read.status == "completed" and can_still_ship(view)):
-        return {}
-    return {key: conflict for key, conflict in open_conflicts(view).items() if conflict.is_shipped and conflict.hold}
+    return read is not None and read.status == "completed"
+
+
+def _asked_units(view: OrderView, conflict: ShopConflictDetected) -> tuple[Units, ...]:
+    """Return the unshipped units of the conflict's shipment, or all if it names none or the order is completed."""
+    unshipped = unshipped_physical_units(view)
+    named = conflict.shipment.units if conflict.shipment else None
+    return unshipped if named is None or is_completed_in_shop(view) else common_units(unshipped, named)
 
 
 def rounding_tolerance(view: OrderView) -> int:

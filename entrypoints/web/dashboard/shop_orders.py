@@ -6,7 +6,12 @@ from orderwright.application.shops import older_orders
 from orderwright.application.shops.accept_lines import AcceptShopLines, Difference
 from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.shops.changes import departure_questions, goods_to_ship, open_conflicts
+from orderwright.domain.process.shops.changes import (
+    departure_questions,
+    goods_in_question,
+    goods_to_ship,
+    open_conflicts,
+)
 from orderwright.domain.stored_text import stored_text
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
@@ -43,7 +48,7 @@ def goods_left_form(name: str, context: RequestContext, order_id: str) -> Page:
     view = context.order_view(order_id)
     if not departure_questions(view):
         raise CommandRefused(f"order {order_id} no longer needs this decision, so nothing was changed")
-    goods = goods_to_ship(view)
+    goods = goods_in_question(view)
     data = {"order_id": order_id, "goods": goods, "product_names": product_names(context, [goods])}
     return Page(f"forms/{name}.html", data)
 

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from orderwright.application.imports.amount_inference import ExportedAmounts
@@ -48,6 +48,8 @@ _GROSS = ("total", "total_tax")
 _ROUNDING = 2  # minor units per unit, because the shop rounds its price and its tax separately
 _MAX_NUMBER_LENGTH = 64
 _ENTERED_BY_STAFF = ("admin", "pos-rest-api")  # values of `created_via`
+_PAID_IN_PERSON = ("cheque", "cod")  # WooCommerce dates such a payment when staff complete the order
+_PLUGIN_DELAY = timedelta(seconds=15)  # a plugin can complete an order when the customer opens the confirmation page
 _STATUSES: dict[str, tuple[ShopStatus, str]] = {
     "pending": ("unpaid", "waiting for payment in the shop"),
     "failed": ("unpaid", "unpaid, because its payment failed"),
@@ -92,6 +94,7 @@ def snapshot(
         url=f"{settings.url.rstrip('/')}/wp-admin/post.php?post={order['id']}&action=edit",
         raw=source,
     )
+    result = replace(result, is_completed_at_checkout=_is_completed_at_checkout(order, result))
     try:
         result = replace(result, shipments=_reports(source, related))
         reserved = _reserved(source, kinds)
@@ -209,6 +212,14 @@ def _cannot_ship(order: JsonObject) -> bool:
 def _is_sold_in_person(order: JsonObject, read: OrderSnapshot) -> bool:
     is_entered_by_staff = order.text("created_via") in _ENTERED_BY_STAFF and not order.array("shipping_lines")
     return (is_entered_by_staff or _cannot_ship(order)) and not read.shipments
+
+
+def _is_completed_at_checkout(order: Resource, read: OrderSnapshot) -> bool:
+    if not read.completed_at or order.get("created_via") in _ENTERED_BY_STAFF:
+        return False
+    is_paid_in_person = order.get("payment_method") in _PAID_IN_PERSON
+    ready_at = read.paid_at if read.paid_at and not is_paid_in_person else read.created_at
+    return read.completed_at - ready_at < _PLUGIN_DELAY
 
 
 def _sale(read: OrderSnapshot, line: ShopLine) -> CounterMovement:

@@ -32,6 +32,7 @@ def labels(shop, order):
 def pick_up(shop, units, **options):
     order = shop.fake.checkout(units, **options)
     shop.fake.choose_pickup(order)
+    shop.advance(3600)
     shop.fake.set_status(order, "completed")
     return order
 
@@ -53,7 +54,7 @@ def confirm(shop, order):
 @pytest.mark.parametrize(
     "sell",
     [
-        lambda shop: pick_up(shop, {"CUP": 2}, paid=False),
+        lambda shop: pick_up(shop, {"CUP": 2}, paid=False, method="cheque"),
         lambda shop: shop.fake.sell_at_counter({"CUP": 2}, has_address=True),
         lambda shop: shop.fake.sell_at_counter({"CUP": 2}),
     ],
@@ -244,3 +245,100 @@ def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(con
     assert "its goods are cancelled here" in items["conflict"].problem
     assert "Refund nothing for goods that were shipped in the shop" in items["outside"].action
     assert items["outside"].amount.amount == placed.lines[0].amount * owed_units // 3 + placed.shipping.amount
+
+
+@only_woocommerce
+@pytest.mark.parametrize(("method", "pays_after_s"), [("stripe", 0), ("stripe", 3600), ("bacs", 3600), ("cheque", 0)])
+def test_a_pickup_that_a_plugin_completes_at_its_payment_waits_for_the_answer(connect_in_memory, method, pays_after_s):
+    shop = open_shop(connect_in_memory)
+    order = shop.fake.checkout({"CUP": 2}, paid=False, method=method)
+    shop.fake.choose_pickup(order)
+    shop.advance(pays_after_s)
+    shop.fake.set_status(order, "completed")
+    shop.settle()
+    [item] = shop.items(order)
+    assert item.action.startswith("Have the goods left?")
+    assert (shop.shipped(order), on_hand(shop)) == ({}, 20)
+
+    shop.follow_advice(order)
+    shop.settle()
+    assert (shop.view(order).fulfillments[1].picking, shop.problems()) == (True, [])
+
+
+def tracking_numbers(shop, order):
+    return [parcel.tracking for parcel in shop.view(order).fulfillments.values() if parcel.handed_over]
+
+
+@any_storage
+@pytest.mark.parametrize(("tracking", "recorded"), [("DHL1", "DHL1"), ("DHL1, DHL2", None)])
+def test_the_answer_copies_the_tracking_number_if_it_is_valid(connect, tracking, recorded):
+    shop = open_shop(connect, follow_stock=False)
+    order = shop.fake.checkout({"CUP": 2})
+    shop.fake.ship(order, tracking)
+    shop.settle()
+    confirm(shop, order)
+    assert (shop.shipped(order), shop.problems(), on_hand(shop)) == ({"CUP": 2}, [], 18)
+    assert [number or None for number in tracking_numbers(shop, order)] == [recorded]
+
+
+@any_storage
+@pytest.mark.parametrize("is_imported", [False, True], ids=["before the import", "while it is held"])
+def test_the_answer_records_only_the_units_of_a_partial_shipment(connect, is_imported):
+    shop = open_shop(connect)
+    order = shop.fake.checkout({"CUP": 3, "TEA": 1})
+    if is_imported:
+        shop.sync()
+        shop.execute(HoldOrder, order, reason="OTHER")
+    shop.fake.ship_part(order, {"CUP": 1}, "DHL1")
+    shop.fake.ship_part(order, {"TEA": 1}, "DHL2")
+    shop.settle()
+    assert any("records 1 x CUP, 1 x TEA as shipped" in item.action for item in shop.items(order))
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (shop.shipped(order), tracking_numbers(shop, order)) == ({"CUP": 1, "TEA": 1}, ["DHL1", "DHL2"])
+
+    shop.follow_advice(order)
+    shop.settle()
+    shop.ship(order)
+    shop.settle()
+    assert (shop.shipped(order), shop.problems(), on_hand(shop)) == ({"CUP": 3, "TEA": 1}, [], 17)
+    assert (shop.fake.state(order), shop.fake.available("CUP")) == ("completed", 17)
+
+
+@any_storage
+def test_a_partial_shipment_across_a_parcel_and_a_backorder_leaves_the_rest_to_ship(connect):
+    shop = open_shop(connect, follow_stock=False)
+    shop.fake.add_product("JUG", stock=5)
+    order = shop.order({"CUP": 2, "JUG": 2})
+    shop.fake.ship_part(order, {"CUP": 1, "JUG": 1}, "DHL1")
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    view = shop.view(order)
+    assert (shop.shipped(order), on_hand(shop)) == ({"CUP": 1, "JUG": 1}, 19)
+    assert [units.quantity for parcel in view.unshipped_parcels().values() for units in parcel.units] == [1]
+    assert [(each.units.sku, each.units.quantity) for each in view.order.backorders] == [("JUG", 1)]
+
+
+@only_woocommerce
+def test_the_connector_sends_a_later_refund_after_the_answer(connect_in_memory):
+    shop = open_shop(connect_in_memory, send_refunds=True)
+    order = shop.fake.checkout({"CUP": 2, "TEA": 1})
+    shop.fake.ship_part(order, {"CUP": 2}, "DHL1")
+    shop.settle()
+    confirm(shop, order)
+    shop.execute(CancelOrder, order)
+    shop.settle()
+    view = shop.view(order)
+    assert (view.process.shop.refunded, shop.problems()) == (view.placed.lines[1].amount, [])
+
+
+@only_woocommerce
+@pytest.mark.parametrize(("delay_s", "has_left"), [(3, False), (60, True)], ids=["by a plugin", "by staff"])
+def test_a_completion_ships_an_unprinted_delivery_only_if_it_is_not_part_of_the_checkout(connect, delay_s, has_left):
+    shop = open_shop(connect)
+    order = shop.order({"CUP": 2})
+    shop.advance(delay_s)
+    shop.fake.ship(order)
+    shop.settle()
+    asked = [item for item in shop.items(order) if item.action.startswith("Have the goods left?")]
+    assert (bool(shop.shipped(order)), bool(asked)) == (has_left, not has_left)

@@ -681,6 +681,16 @@ SHAPES_4["ShopConflictDetected"] = {
     "edit?": {**SHAPES_3["ShopConflictDetected"]["edit?"], "texts?": ["text or encrypted"]},
 }
 SHAPES_5["ShopConflictDetected"] = {**SHAPES_4["ShopConflictDetected"], "cause?": "nonblank"}
+SHAPES_6["ShopConflictDetected"] = {
+    **SHAPES_5["ShopConflictDetected"],
+    "shipment?": {
+        "id": "text",
+        "tracking?": "text",
+        "carrier?": "text",
+        "units?": [UNITS],
+        "may_be_elsewhere?": "flag",
+    },
+}
 SHAPES_BY_VERSION = dict(
     enumerate((SHAPES, SHAPES_2, SHAPES_3, SHAPES_4, SHAPES_5, SHAPES_6, SHAPES_7, SHAPES_8, SHAPES_9, SHAPES_10), 1)
 )

@@ -355,7 +355,7 @@ class FakeWooCommerce(FakeShop):
                 _set_meta(found, "_wc_shipment_tracking_items", [item])
             self._set_status(found, "completed")
 
-    def fulfill(self, order, units, tracking):
+    def ship_part(self, order, units, tracking):
         """Record one of WooCommerce's order fulfillments, which leaves the status alone."""
         with self.lock:
             found = self.orders[int(order)]

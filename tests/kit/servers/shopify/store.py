@@ -386,6 +386,11 @@ class Store(FakeShop):
             self.fulfill(order, units, {"number": tracking} if tracking else {})
 
     @staff_action
+    def ship_part(self, order, units, tracking):
+        [part] = [part for part in self.routed(order) if part.remaining.total()]
+        self.fulfill(order, [(part, order.lines[sku], count) for sku, count in units.items()], {"number": tracking})
+
+    @staff_action
     def move(self, order, sku, location=STORE):
         """Move a line's unshipped units to a new fulfillment order, at the same or another location."""
         line = order.lines[sku]

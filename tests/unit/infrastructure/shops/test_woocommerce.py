@@ -207,7 +207,7 @@ def test_a_report_is_found_exactly_when_it_took_effect(woo, connect, target, fau
 
 def test_shipments_that_staff_record_are_read(woo, connect):
     order = woo.checkout({"CUP": 3})
-    woo.fulfill(order, {"CUP": 1}, "F1")
+    woo.ship_part(order, {"CUP": 1}, "F1")
     woo.ship(order, "T2")
 
     found = read(connect(), order)
