@@ -104,6 +104,7 @@ class Draft:
         values: str = "",
         is_new: bool | None = None,
         edit: ShopEdit | None = None,
+        holds_goods: bool = True,
     ) -> None:
         """State that the order differs from the shop's in `subject`, which then has one conflict and at most one hold.
 
@@ -119,7 +120,7 @@ class Draft:
             is_unchanged = (last.description, last.edit) == (description, edit)
             if is_unchanged or not self.awaits_decision(subject):
                 return
-        hold = self._hold_for_conflict(subject)
+        hold = self._hold_for_conflict(subject) if holds_goods else ""
         conflict = ShopConflictDetected(
             description=description, hold=hold, subject=subject, edit=edit, cause=cause, at=self.context.now
         )

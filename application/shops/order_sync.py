@@ -280,6 +280,7 @@ class SyncShopOrder(OrderCommand):
             _cancel_unshipped(draft, order)
         restocked = returns.follow_restocks(draft, order, is_trusted=self.follows_stock)
 
+        refunds.follow_surplus(draft, order, new_details)
         payment = refunds.follow_payment(draft, order)
         recorded = refunds.RefundsResult.of(draft.last_read)
         if not (hold_reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
@@ -291,6 +292,8 @@ class SyncShopOrder(OrderCommand):
         if not hold_reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft, payment):
             hold_reason = "being refunded in the shop"
         _hold_or_release(draft, hold_reason)
+        is_recent = draft.context.now - order.updated_at < BRIEF_WAIT
+        awaits_refund = refunds.check_overpayment(draft, order, recorded, is_recent=is_recent)
         return _Followed(
             lines=new_lines,
             details=new_details,
@@ -300,7 +303,7 @@ class SyncShopOrder(OrderCommand):
             payment=payment,
             refunds=recorded,
             hold_reason=hold_reason,
-            is_brief=_is_brief(draft, order, hold_reason, payment),
+            is_brief=_is_brief(draft, order, hold_reason, payment, awaits_refund=awaits_refund),
         )
 
     def _follow_shipments(self, draft: Draft, order: OrderSnapshot, *, have_goods_left: bool) -> tuple[str, ...]:
@@ -451,10 +454,16 @@ def _end_irrelevant_differences(draft: Draft, order: OrderSnapshot) -> None:
             draft.agree(subject)
 
 
-def _is_brief(draft: Draft, order: OrderSnapshot, hold_reason: str, payment: refunds.PaymentResult) -> bool:
-    """Return whether the order waits for something that usually ends by itself, and has not waited for long yet."""
-    needs_decision = hold_reason and (order.needs_attention or order.status in ENDED)
-    if needs_decision or not (hold_reason or payment.pending_refunds):
+def _is_brief(
+    draft: Draft, order: OrderSnapshot, hold_reason: str, payment: refunds.PaymentResult, *, awaits_refund: bool
+) -> bool:
+    """Return whether the order waits for something that usually ends by itself, and has not waited for long yet.
+
+    `awaits_refund` means that staff still have time to refund an overpayment.
+    """
+    if not (hold_reason or payment.pending_refunds):
+        return awaits_refund
+    if hold_reason and (order.needs_attention or order.status in ENDED):
         return False
     earlier = list(takewhile(_is_waiting, reversed(draft.context.recorded(ShopOrderRead))))
     return not earlier or (earlier[0].is_brief and draft.context.now - earlier[-1].at < BRIEF_WAIT)

@@ -2,11 +2,14 @@
 
 The *debt* is what the shop owes for cancelled goods and approved refunds. Its stored name is `outside`, because the
 customer paid outside the gateway. `itemized` is the part of the shop's refunds that names lines or shipping, and
-`explained` the part that repaid debt. A read's `surplus` is what the customer overpaid before the import.
+`explained` the part that repaid debt. A read's `surplus` is what the customer paid for goods that never became part of
+the order, because the shop removed them before the import, or before the connector could add them.
 """
 
 from dataclasses import dataclass
 from typing import Self
+
+from msgspec.structs import replace
 
 from orderwright.application.shops import legacy_reads, returns
 from orderwright.application.shops.api import OrderSnapshot
@@ -16,13 +19,15 @@ from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead, ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ENDED, LINES, TOTAL, ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.payments.capture_amounts import units_not_cancelled
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship, rounding_tolerance
 from orderwright.domain.values import Money, by_line, format_money
+
+_OVERPAID = "overpaid"  # the subject of a conflict, and its cause in earlier releases; it is stored
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,8 +94,38 @@ def record_refunds(
         if new_refund.amount > itemized and is_before_shipping and _may_cover_a_unit(draft.view, unexplained):
             draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
     legacy_reads.check_refunds(draft, order)
-    _check_overpayment(draft, order, details)
     return RefundsResult(explained=explained, unrefundable=unrefundable, deleted_refunds=deleted)
+
+
+def follow_surplus(draft: Draft, order: OrderSnapshot, details: DetailsResult) -> None:
+    """Update the surplus before any rule reads it, so that its refund raises no doubt about the goods."""
+    if order.received is None or draft.is_first_read() or not _is_price_settled(draft, order):
+        return
+    imported = _imported_surplus(draft)
+    excess = order.received - draft.view.placed.settled_elsewhere() - max(0, details.total_difference) - imported
+    surplus = imported + (excess if excess > rounding_tolerance(draft.view) else 0)
+    if surplus != draft.last_read.surplus:
+        draft.last_read = replace(draft.last_read, surplus=surplus, at=draft.context.now)
+        draft.record(draft.last_read)
+
+
+def check_overpayment(draft: Draft, order: OrderSnapshot, recorded: RefundsResult, *, is_recent: bool) -> bool:
+    """Report a surplus that arose after the import and is not refunded. The goods are paid for, so they are not held.
+
+    Staff first edit an order and then refund it, so the report waits while the order's last change `is_recent`.
+    Return whether it waits.
+    """
+    added = draft.last_read.surplus - _imported_surplus(draft)
+    pending_for_debt = min(order.pending_refunds, max(0, unsettled_debt(draft.view)))
+    returned = max(0, order.refunded + order.pending_refunds - pending_for_debt - recorded.explained)
+    description = "the customer has paid the shop more than the order costs; refund the rest there"
+    if added - returned <= rounding_tolerance(draft.view):
+        draft.agree(_OVERPAID)
+    elif _is_price_settled(draft, order) and not draft.has_conflict(_OVERPAID, description):
+        if is_recent:
+            return True
+        draft.differ(_OVERPAID, description, values=str(added), holds_goods=False)
+    return False
 
 
 def follow_payment(draft: Draft, order: OrderSnapshot) -> PaymentResult:
@@ -98,7 +133,7 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> PaymentResult:
     awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
     is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
     unexplained = max(0, order.refunded - draft.last_read.explained)
-    overpaid = max(0, draft.last_read.surplus - unexplained)  # before the import, so its refund pays no debt
+    overpaid = max(0, draft.last_read.surplus - unexplained)  # its refund pays no debt
     payment = PaymentResult(
         is_unpaid=not order.collected or order.received == 0,
         uncaptured=order.uncaptured if is_capture_due else 0,
@@ -176,21 +211,19 @@ def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> int:
     return deleted
 
 
-def _check_overpayment(draft: Draft, order: OrderSnapshot, details: DetailsResult) -> None:
-    """Report a payment for goods that the shop added and removed again, and that never became part of the order."""
+def _imported_surplus(draft: Draft) -> int:
+    reads = draft.context.recorded(ShopOrderRead)
+    return (reads[0] if reads else draft.last_read).surplus
+
+
+def _is_price_settled(draft: Draft, order: OrderSnapshot) -> bool:
+    """Return whether both sides agree on what the customer had to pay. A conflict without a cause can be about that."""
     view = draft.view
-    if (
-        order.received is None
-        or view.has_unshipped_goods()
-        or view.process.shop.unresolved()
-        or order.status != "completed"
-    ):
-        return
-    expected = view.placed.settled_elsewhere() + draft.last_read.surplus + max(0, details.total_difference)
-    if order.received - order.refunded - order.pending_refunds > expected + rounding_tolerance(view):
-        draft.conflict(
-            "the customer has paid the shop more than the order costs; refund the rest there", once_per="overpaid"
-        )
+    conflicts = view.process.shop.unresolved().values()
+    differs = any(each.subject in {LINES, TOTAL} or not (each.subject or each.cause) for each in conflicts)
+    has_final_lines = order.status in ACTIVE and set(order.lines) <= set(draft.shop_lines)
+    is_comparable = order.currency == view.placed.total.currency and not view.order.editing
+    return is_comparable and not differs and (has_final_lines or order.status in ENDED)
 
 
 def _may_repay_twice(draft: Draft, order: OrderSnapshot, payment: PaymentResult, new_refund: int) -> bool:

@@ -12,6 +12,8 @@ from orderwright.domain.process.payments.balance import balance
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+only_shopify = pytest.mark.parametrize("platform", ["shopify"])
+OVERPAID = "The customer has paid the shop more than the order costs; refund the rest there"
 
 
 def delivered(shop, units, **options):
@@ -535,7 +537,79 @@ def test_the_payment_for_a_late_addition_that_staff_remove_again_is_listed(conne
     shop.settle()
     shop.fake.set_quantity(order, "TEA", 0)
     shop.settle()
-    assert shop.problems() == ["The customer has paid the shop more than the order costs; refund the rest there"]
+    assert shop.problems() == []
+    wait(shop, minutes=31)
+    assert shop.problems() == [OVERPAID]
+
+
+def overpaid(shop):
+    """Return an open order whose customer has paid for three packs of tea that staff have removed again."""
+    order = shop.order({"CUP": 2})
+    shop.fake.set_quantity(order, "TEA", 3)
+    shop.settle()
+    shop.fake.pay(order)
+    shop.fake.set_quantity(order, "TEA", 0)
+    return order
+
+
+def wait(shop, *, minutes):
+    shop.advance(minutes * 60)
+    shop.settle()
+
+
+@only_shopify
+def test_an_overpaid_open_order_is_listed_without_a_hold_until_it_is_refunded(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = overpaid(shop)
+    shop.settle()
+    wait(shop, minutes=20)
+    assert shop.problems() == []
+    wait(shop, minutes=11)
+    assert (shop.problems(), dict(shop.view(order).order.holds)) == ([OVERPAID], {})
+    shop.fake.refund(order, amount=1497)
+    shop.settle()
+    assert (shop.problems(), dict(shop.view(order).order.holds), shop.unshipped(order)) == ([], {}, {"CUP": 2})
+
+
+@only_shopify
+@pytest.mark.parametrize("is_read_between", [False, True])
+@pytest.mark.parametrize("refund", ["refund", "refund_pending"])
+def test_the_prompt_refund_of_a_removed_addition_needs_no_attention(connect_in_memory, is_read_between, refund):
+    shop = connect_in_memory(settings=STAFF)
+    order = overpaid(shop)
+    if is_read_between:
+        shop.settle()
+    getattr(shop.fake, refund)(order, amount=1497)
+    shop.settle()
+    wait(shop, minutes=31)
+    assert (shop.problems(), dict(shop.view(order).order.holds)) == ([], {})
+
+
+@only_shopify
+def test_the_refund_of_other_goods_does_not_hide_an_overpayment(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 3})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    shop.fake.set_quantity(order, "TEA", 1)
+    shop.settle()
+    shop.fake.pay(order)
+    shop.fake.set_quantity(order, "TEA", 0)
+    shop.settle()
+    wait(shop, minutes=31)
+    assert shop.problems() == [OVERPAID]
+
+
+@only_shopify
+def test_an_overpayment_that_pays_for_a_new_addition_is_no_longer_listed(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = overpaid(shop)
+    shop.settle()
+    wait(shop, minutes=31)
+    shop.fake.set_quantity(order, "TEA", 3)
+    shop.settle()
+    wait(shop, minutes=31)
+    assert (shop.problems(), shop.unshipped(order)) == ([], {"CUP": 2, "TEA": 3})
 
 
 @pytest.mark.parametrize("has_dropped_excess", [False, True])
