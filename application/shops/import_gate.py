@@ -1,7 +1,7 @@
 """Delay the import of an order that lacks stock, until the connector has looked at the shop's stock.
 
 Staff may just have created the product or typed in a delivery. A worker would otherwise split the order into a parcel
-and a backorder, moments before the missing units are booked.
+and a backorder, moments before the missing units are booked. A completed order would find no units to deduct.
 """
 
 from collections import Counter
@@ -26,10 +26,15 @@ class _Wait(NamedTuple):
 
 @dataclass(slots=True)
 class ImportGate:
-    """`waiting` has the delayed orders by the shop's ID. A released order passes at its next read."""
+    """`waiting` has the delayed orders by the shop's ID. A released order passes at its next read.
+
+    A completed order reserves nothing while it waits. So it waits only if the shop's listing has no lag, because the
+    same pass then releases it before it publishes any stock.
+    """
 
     saleable: SaleableStock
     stock_includes_orders: bool
+    has_listing_lag: bool
     waiting: dict[str, _Wait] = field(default_factory=dict)
     _released: set[str] = field(default_factory=set)
 
@@ -40,7 +45,7 @@ class ImportGate:
             for row in rows
             if not (row.order_id or row.shop_order_id in self._released)
             and (order := orders.get(row.shop_order_id))
-            and order.status == "open"
+            and (order.status == "open" or (order.status == "completed" and not self.has_listing_lag))
         ]
         self._released -= orders.keys()
         for row in rows:
@@ -56,10 +61,15 @@ class ImportGate:
             if row.problem:  # such an order is read often, so it waits only for the first stock of a product
                 stocks = self.saleable.stock_of(skus)
                 skus = {sku for sku in skus if not stocks[sku].recorded_at} if not row.decision else set()
+            is_completed = order.status == "completed"
+            if is_completed and not all(stock.recorded_at for stock in self.saleable.stock_of(skus).values()):
+                continue  # the first stock of a product already omits the goods that have left
             if skus:
                 self.waiting[order.id] = _Wait(skus, order.updated_at + MAX_WAIT)
                 included = order.reserved if self.stock_includes_orders else {}
-                delayed = replace(row, failures=0, uncounted=order.reserved, included=included)
+                delayed = replace(row, failures=0)
+                if not is_completed:
+                    delayed = replace(delayed, uncounted=order.reserved, included=included)
                 outcomes.append(Outcome(row=delayed, delay=RETRY_DELAY, label=order.id))
         return outcomes
 

@@ -75,7 +75,7 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         follower = StockFollower(
             name=name, settings=shop, calls=calls, skus=skus, saleable=saleable, handler=handler, store=store.shops
         )
-        gate = None if dry_run else ImportGate(saleable, api.stock_includes_orders)
+        gate = None if dry_run else ImportGate(saleable, api.stock_includes_orders, bool(api.listing_lag))
     queue = OrderQueue(
         name=name,
         calls=calls,

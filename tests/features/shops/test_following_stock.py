@@ -401,3 +401,16 @@ def test_an_uncounted_product_that_is_missing_from_the_shelf_holds_the_order(sho
     shop.work()
     assert parcels(shop, order) == [{"CUP": 1}]
     assert shop.view(order).order.holds
+
+
+@woocommerce
+def test_a_typed_delivery_is_booked_before_the_counter_sale_that_needs_it(shop):
+    execute(shop, c.AdjustStock(warehouse(shop), "CUP", -20, reason="broken"))
+    follow(shop)
+    add(shop, "CUP", 9)
+    shop.advance(2)
+    shop.fake.sell_at_counter({"CUP": 2, "TEA": 1})
+    shop.advance(2)
+    follow(shop)
+    assert [(on_hand(shop, sku), shop.fake.available(sku)) for sku in ("CUP", "TEA")] == [(7, 7), (19, 19)]
+    assert shop.items() == []
