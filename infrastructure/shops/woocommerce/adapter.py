@@ -47,7 +47,7 @@ class WooCommerceApi:
     def __init__(self, context: ShopContext) -> None:
         self._settings = context.settings
         self._client = Client(context)
-        self._catalog = Catalog(self._client, with_private=context.settings.follow_stock)
+        self._catalog = Catalog(self._client, follows_stock=context.settings.follow_stock)
         self._methods = PaymentMethods(self._client)
 
     def changes(self, since: datetime) -> Iterator[ChangePage]:

@@ -53,9 +53,10 @@ def product_key(line: JsonObject) -> ProductKey:
 
 
 class Catalog:
-    def __init__(self, client: Client, *, with_private: bool) -> None:
+    def __init__(self, client: Client, *, follows_stock: bool) -> None:
         self._client = client
-        self._statuses = ("publish", "private") if with_private else ("publish",)
+        self._follows_stock = follows_stock
+        self._statuses = ("publish", "private") if follows_stock else ("publish",)
         self._kinds: dict[ProductKey, Kind] = {}
         self._options: dict[int, set[tuple[str, str]]] = {}
         self._weights: dict[int, float] = {}  # in the shop's unit, by the ID of the product or variation
@@ -67,7 +68,11 @@ class Catalog:
         self._lists_all_variations = True
 
     def kinds(self, keys: set[ProductKey]) -> dict[ProductKey, Kind]:
-        """Classify the products of order lines. An unidentified one is not cached, so a correction counts at once."""
+        """Classify the products of order lines. An unidentified one is not cached, so a correction counts at once.
+
+        With `follow_stock`, neither is a variation that uses its parent's stock, because the first order after it gets
+        its own must move its own figure.
+        """
         if time.monotonic() > self._expires or len(self._kinds) > _CACHE_SIZE:
             self._kinds = {}
             self._options = {}
@@ -90,7 +95,9 @@ class Catalog:
         if time.monotonic() > self._unit_expires and any(self._weights.values()):
             self._unit_g = self._read_unit_g()
             self._unit_expires = time.monotonic() + _UNIT_CACHE_S
-        self._kinds |= {key: kind for key, kind in kinds.items() if kind != "unidentified"}
+        for key, kind in kinds.items():
+            if kind != "unidentified" and not (self._follows_stock and self.uses_parent_stock(key)):
+                self._kinds[key] = kind
         return kinds
 
     def translate(self, kinds: dict[ProductKey, Kind], skus: SkuLookup) -> dict[ProductKey, ProductKey]:

@@ -250,3 +250,14 @@ def test_a_variation_that_gets_its_own_stock_does_not_count_its_open_orders_twic
     shirts.order({"SHIRT-M": 1})
     follow(shirts)
     assert (on_hand(shirts, "SHIRT-M"), shirts.fake.available("SHIRT-M"), shirts.problems()) == ([3], 2, [])
+
+
+@woocommerce
+def test_an_order_just_after_a_variation_gets_its_own_stock_leaves_the_count_right(shirts):
+    follow(shirts)
+    shirts.order({"SHIRT-M": 2})
+    shirts.fake.type_stock("SHIRT-M", 5)
+    shirts.fake.checkout({"SHIRT-M": 1})
+    follow(shirts)
+    follow(shirts)
+    assert (on_hand(shirts, "SHIRT-M"), shirts.fake.available("SHIRT-M"), shirts.problems()) == ([5], 2, [])
