@@ -261,3 +261,23 @@ def test_an_order_just_after_a_variation_gets_its_own_stock_leaves_the_count_rig
     follow(shirts)
     follow(shirts)
     assert (on_hand(shirts, "SHIRT-M"), shirts.fake.available("SHIRT-M"), shirts.problems()) == ([5], 2, [])
+
+
+@woocommerce
+@pytest.mark.parametrize("is_returned", [False, True])
+def test_staff_who_repay_a_variation_are_told_to_restock_its_parent(connect_in_memory, is_returned):
+    shop = connect_in_memory(**FOLLOW)
+    shop.fake.add_product("SHIRT", stock=18)
+    shop.fake.add_variant("SHIRT-M", stock=None)
+    order = shop.order({"SHIRT-M": 2})
+    if is_returned:
+        shop.ship(order)
+        shop.settle()
+        shop.execute(c.CreateReturn, order, lines={1: 1})
+        shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="refund")
+    else:
+        shop.execute(c.CancelOrder, order, lines={1: 1})
+    shop.settle()
+    [item] = [item for item in shop.items(order) if item.kind == "money_owed"]
+    assert "add its sellable units to the parent's quantity" in item.action
+    assert shop.fake.available("SHIRT-M") == 16
