@@ -83,9 +83,8 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     due = f"{entry.due.astimezone(UTC):%Y-%m-%dT%H:%M}Z" if entry.due else ""
     row = {**entry._asdict(), "due": due, "payment": _payment(entry.payment)}
     if for_table:
-        goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
         service = entry.service + (", paper customs form" if entry.paper_forms else "")
-        cells = {"goods": goods, "to": _address(entry.to), "service": service, "special": _special(entry)}
+        cells = {"goods": _goods(entry), "to": _address(entry.to), "service": service, "special": _special(entry)}
         return row | cells | {"due": entry.due}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
@@ -94,6 +93,16 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     ]
     texts = [dict(zip(("line", "sku", "text"), item, strict=True)) for item in entry.texts]
     return {**row, "goods": items, "to": to, "bundles": bundles, "texts": texts}
+
+
+def _goods(entry: "PickListEntry") -> str:
+    """Add the product's name to a SKU that a shop's connector has generated, because no shelf shows such a SKU."""
+    from orderwright.application.shops.product_skus import is_generated
+
+    return ", ".join(
+        f"{quantity} x {sku}" + (f" ({name})" if name and is_generated(sku) else "")
+        for _, sku, name, quantity in entry.goods
+    )
 
 
 def _payment(payment: "PaymentOnDelivery | None") -> dict[str, Any] | None:

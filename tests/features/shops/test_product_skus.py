@@ -4,8 +4,10 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.ports.shop_store import ShopProductRow
+from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import shops
+from orderwright.entrypoints.cli import parcels
 from tests.kit.shop.connected import STAFF
 from tests.kit.shop.stock_history import levels
 
@@ -281,3 +283,14 @@ def test_staff_who_repay_a_variation_are_told_to_restock_its_parent(connect_in_m
     [item] = [item for item in shop.items(order) if item.kind == "money_owed"]
     assert "add its sellable units to the parent's quantity" in item.action
     assert shop.fake.available("SHIRT-M") == 16
+
+
+def test_the_pick_list_of_the_cli_names_a_product_without_a_sku(shop):
+    sku = "main" + add(shop, "JUG", shown="", stock=5)
+    follow(shop)
+    order = shop.order({"JUG": 1, "CUP": 2})
+    entry = pick_list_entry(shop.view(order), 1, shop.runtime.storage.key_store())
+    name = entry.goods[0][2]
+    assert name
+    assert parcels._row(entry, for_table=True)["goods"] == f"1 x {sku} ({name}), 2 x CUP"
+    assert parcels._row(entry, for_table=False)["goods"][0] == {"line": 1, "sku": sku, "name": name, "quantity": 1}
