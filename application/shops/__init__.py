@@ -19,8 +19,8 @@ and appears on the needs-attention list. States of a conflict:
     listed or decided --the difference in its subject is gone--> resolved
 
 A conflict without a subject reports something that has happened. It is resolved only if it is about a shipment, and an
-operator confirms that the goods have left. A rule recognizes a finding that it has already reported by the conflict's
-`cause`, so a new wording asks nobody again.
+operator confirms that the goods have left or staff remove the shipment. A rule recognizes a finding that it has already
+reported by the conflict's `cause`, so a new wording asks nobody again.
 
 Goods that leave without Orderwright have one path each. Those of an imported order leave in a parcel (`departed_goods`).
 Those that have no order here are stock adjustments (`counter_sales`). `later_stock` tells both whether to deduct them.

@@ -4,6 +4,7 @@ A parcel that staff could have shipped leaves as it is. All other units leave in
 the sale counts like any other. That parcel deducts a SKU only if no later count or opening stock already omits its units.
 """
 
+from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -14,7 +15,7 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.orders.commands import ReleaseOrder
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops import shipments
-from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.api import OrderSnapshot, Shipment
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.later_stock import LaterStock
 from orderwright.domain import fulfillment as fulfillments
@@ -28,7 +29,6 @@ from orderwright.domain.process.core.context import Changes, on_fulfillment, on_
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.shop_connection import (
     STATUS_HOLD,
-    ShopConflictResolved,
     ShopOrderRead,
     ShopShipment,
 )
@@ -48,8 +48,6 @@ from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
 from orderwright.domain.process.stock.sourcing import candidate_warehouses
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, by_line, by_sku, common_units, subtract_units, take_sku
-
-_ALL_GOODS = ShopShipment(id="")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,13 +75,16 @@ class ConfirmGoodsLeft(OrderCommand):
         draft = Draft(view, last_read, context)
         for conflict in questions.values():
             draft.run(ReleaseOrder, name=conflict.hold)
-        for conflict in questions.values():
-            _confirm(draft, conflict.shipment or _ALL_GOODS, _completed_at(context) or conflict.at)
+        confirmed = [conflict.shipment for conflict in questions.values() if conflict.shipment]
         if is_completed_in_shop(view):
-            _confirm(draft, _ALL_GOODS, _completed_at(context) or context.now)
-        for number in view.process.shop.unresolved():
-            if conflict_key(number) in questions:
-                draft.record(ShopConflictResolved(number=number, at=context.now))
+            confirmed.append(ShopShipment(id="", at=_completed_at(context)))
+        for shipment in confirmed:
+            _confirm(draft, shipment)
+        expected = Counter({line.id: line.quantity - line.refunded for line in last_read.lines})
+        if expected <= draft.kept():  # otherwise cancelled goods may have left, and the conflict stops their refund
+            for number in view.process.shop.unresolved():
+                if conflict_key(number) in questions:
+                    draft.resolve(number)
         return draft.changes
 
     def effect(self, change: Transition) -> Effect:
@@ -123,23 +124,22 @@ def is_certain(draft: Draft, order: OrderSnapshot) -> bool:
 
 def follow(draft: Draft, order: OrderSnapshot, *, counter_warehouse: str) -> None:
     """Record the departure that `is_certain` has found. If that is refused, `follow_shipments` asks an operator."""
-    shipment = shipments.as_stored(draft, order.shipments[0]) if order.shipments else _ALL_GOODS
+    left_at = order.completed_at or order.updated_at
+    shipment = shipments.as_stored(draft, order.shipments[0] if order.shipments else Shipment(id=""), left_at)
     attempt = Draft(draft.view, draft.last_read, draft.context)
     savepoint = draft.context.stock.savepoint()
     try:
         counter = counter_warehouse if order.is_sold_in_person else ""
-        _record(
-            attempt, order.completed_at or order.updated_at, shipment, counter, is_in_person=order.is_sold_in_person
-        )
+        _record(attempt, shipment, counter, is_in_person=order.is_sold_in_person)
     except CommandRefused:
         draft.context.stock.roll_back(savepoint)
     else:
         draft.add(attempt.changes)
 
 
-def _completed_at(context: CommandContext) -> datetime | None:
-    """Return when the shop last changed the order to completed, if it still is."""
-    completed_at = None
+def _completed_at(context: CommandContext) -> datetime:
+    """Return when the shop last changed the order to completed."""
+    completed_at = context.now
     for read in reversed(context.recorded(ShopOrderRead)):
         if read.status != "completed":
             break
@@ -147,16 +147,14 @@ def _completed_at(context: CommandContext) -> datetime | None:
     return completed_at
 
 
-def _confirm(draft: Draft, shipment: ShopShipment, left_at: datetime) -> None:
+def _confirm(draft: Draft, shipment: ShopShipment) -> None:
     known = set(draft.view.fulfillments)
-    _record(draft, left_at, shipment)
+    _record(draft, shipment)
     for number in draft.view.fulfillments.keys() - known:
-        _ask_to_count_again(draft, number, left_at)
+        _ask_to_count_again(draft, number, shipment.at)
 
 
-def _record(
-    draft: Draft, left_at: datetime, shipment: ShopShipment, counter: str = "", *, is_in_person: bool = False
-) -> None:
+def _record(draft: Draft, shipment: ShopShipment, counter: str = "", *, is_in_person: bool = False) -> None:
     """Hand over the shipment's unshipped goods. The shop already knows, so it gets no report. Raises `CommandRefused`."""
     view = draft.view
     context = draft.context
@@ -188,7 +186,7 @@ def _record(
             tracking=shipment.tracking, carrier=shipment.carrier, by=context.actor, at=context.now
         )
         draft.add(on_fulfillment(draft.view, number, report))
-        _deduct(draft, number, left_at)
+        _deduct(draft, number, shipment.at)
     for number in sorted(shipments.unreported_parcels(draft).keys() - unreported_before):
         shipments.mark_reported(draft, number, shipment.id)
 
@@ -249,14 +247,14 @@ def _deduct(draft: Draft, number: int, left_at: datetime) -> None:
     draft.add(request_check(draft.view, number, "deduction", doubtful, context))
 
 
-def _ask_to_count_again(draft: Draft, number: int, completed_at: datetime) -> None:
-    """Ask about the SKUs that staff counted after the completion, because the goods may have left only after that."""
+def _ask_to_count_again(draft: Draft, number: int, shown_at: datetime) -> None:
+    """Ask about the SKUs that staff counted after the shop showed them as shipped, because they may have left later."""
     parcel = draft.view.fulfillments[number]
     if parcel.is_untracked():
         return
     stock = draft.context.stock
     counts = {units: stock[stock_stream(parcel.warehouse(), units.sku)].counted_at for units in parcel.units}
-    counted = [units for units, counted_at in counts.items() if counted_at and counted_at >= completed_at]
+    counted = [units for units, counted_at in counts.items() if counted_at and counted_at >= shown_at]
     draft.add(request_check(draft.view, number, "deduction", counted, draft.context))
 
 

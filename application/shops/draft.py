@@ -128,10 +128,15 @@ class Draft:
 
     def agree(self, subject: str, *, kept_hold: str = "") -> None:
         """State that the order no longer differs from the shop's in `subject`. Its conflict and its hold end."""
-        for number, conflict in self.view.process.shop.unresolved(subject).items():
-            self.record(ShopConflictResolved(number=number, at=self.context.now))
-            if conflict.hold != kept_hold and conflict.hold in self.view.order.holds:
-                self.run(ReleaseOrder, name=conflict.hold)
+        for number in self.view.process.shop.unresolved(subject):
+            self.resolve(number, kept_hold=kept_hold)
+
+    def resolve(self, number: int, *, kept_hold: str = "") -> None:
+        """End the conflict with this number, and its hold."""
+        hold = self.view.process.shop.conflicts[number - 1].hold
+        self.record(ShopConflictResolved(number=number, at=self.context.now))
+        if hold != kept_hold and hold in self.view.order.holds:
+            self.run(ReleaseOrder, name=hold)
 
     def awaits_decision(self, subject: str) -> bool:
         """Return whether a conflict about the subject is still listed, or still holds the order."""

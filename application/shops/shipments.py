@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from datetime import datetime
 from itertools import islice
 
 from orderwright.application.shipping.commands import ShipParcel
@@ -15,7 +16,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported, ShopShipment
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.shops.changes import can_still_ship, departure_questions
 from orderwright.domain.values import common_units
 
 ACTIVE = frozenset({"open", "completed"})
@@ -38,11 +39,13 @@ def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
 def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
     """Record the parcels that the shop has, and those that were shipped in the shop. Return all known shipment IDs."""
     _match_parcels(draft, order)
+    _end_removed_shipments(draft, order)
     conflicts = draft.view.process.shop.conflicts
     for shipment in _new_shipments(draft, order):
         covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
         is_ours = {order.status, draft.last_read.status} <= ACTIVE  # otherwise another location may have shipped it
-        _follow_shipment(draft, replace(shipment, units=draft.to_ship()) if covers_rest else shipment, is_ours=is_ours)
+        known = replace(shipment, units=draft.to_ship()) if covers_rest else shipment
+        _follow_shipment(draft, known, order.updated_at, is_ours=is_ours)
     has_new_conflict = conflicts != draft.view.process.shop.conflicts
     if is_newly_completed(draft, order) and draft.unshipped() and not has_new_conflict:
         _follow_completion(draft, order)
@@ -190,7 +193,15 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
     return new
 
 
-def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None:
+def _end_removed_shipments(draft: Draft, order: OrderSnapshot) -> None:
+    """End the conflict about an unmatched shipment that staff have removed from the open order."""
+    present = {shipment.id for shipment in order.shipments}
+    for number, conflict in draft.view.process.shop.unresolved().items():
+        if order.status == "open" and conflict.shipment and conflict.shipment.id not in present:
+            draft.resolve(number)
+
+
+def _follow_shipment(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool) -> None:
     """Ship the one parcel that staff must have meant, or else report a conflict."""
     fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not unreported_parcels(draft) else []
     whole = [(number, lines) for number, lines in fitting if lines is None]
@@ -207,18 +218,22 @@ def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None
     tracking = f"tracking number {shipment.tracking}" if shipment.tracking else ""
     details = "; ".join(filter(None, [", ".join(goods[:10]), tracking]))
     description = f"the shop has a shipment that matches no parcel ({details or 'no details'})"
-    draft.conflict(description, is_shipped=True, shipment=as_stored(draft, shipment, is_ours=is_ours))
+    draft.conflict(description, is_shipped=True, shipment=as_stored(draft, shipment, at, is_ours=is_ours))
 
 
-def as_stored(draft: Draft, shipment: Shipment, *, is_ours: bool = True) -> ShopShipment:
+def as_stored(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool = True) -> ShopShipment:
     """Describe the shipment by the unshipped units that it names. Omit a tracking number or carrier that is invalid."""
+    earlier = [each.shipment for each in departure_questions(draft.view).values() if each.shipment]
+    in_earlier = draft.by_shop_line(tuple(units for each in earlier for units in each.units or ()))
     lines = Counter[int]()
     for line_id, unshipped in draft.unshipped().items():
-        lines.update(islice(sorted(unshipped.elements()), shipment.units.get(line_id, 0)))
+        remaining = unshipped - in_earlier.get(line_id, Counter())
+        lines.update(islice(sorted(remaining.elements()), shipment.units.get(line_id, 0)))
     order = draft.view.order
     named = component_units(draft.view.placed.bundles, lines.items())
     return ShopShipment(
         id=shipment.id,
+        at=at,
         tracking=shipment.tracking if _is_valid(draft, tracking=shipment.tracking) else "",
         carrier=shipment.carrier if _is_valid(draft, carrier=shipment.carrier) else "",
         units=common_units(open_units(order, draft.view.handed_over()), named) if shipment.units else None,
@@ -250,8 +265,8 @@ def _follow_completion(draft: Draft, order: OrderSnapshot) -> None:
     """Ship the order's only parcel if it is on the pick list. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
         has_all_units = parcel.picking and draft.totals(parcel.units) == draft.to_ship()
-        is_untouched_delivery = not (parcel.packed or parcel.printouts or parcel.is_pickup())
-        may_be_plugin = order.is_completed_at_checkout and is_untouched_delivery
+        is_prepared = parcel.packed or parcel.printouts or parcel.ready_for_pickup
+        may_be_plugin = order.is_completed_at_checkout and not is_prepared
         if has_all_units and not (may_be_plugin or unreported_parcels(draft) or draft.view.order.holds):
             refusal = draft.run(ShipParcel, parcel=number)
             if not refusal:

@@ -204,10 +204,12 @@ class ShopEdit(Struct, frozen=True, kw_only=True, omit_defaults=True):
 class ShopShipment(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A shipment in the connected shop that matches no parcel. `units` is None if the shop does not name them.
 
-    `may_be_elsewhere` means that another location can have shipped it, because the order was not ready to ship here.
+    `at` is when the shop had last changed the order. `may_be_elsewhere` means that another location can have shipped it,
+    because the order was not ready to ship here.
     """
 
     id: str
+    at: datetime
     tracking: str = ""
     carrier: str = ""
     units: tuple[Units, ...] | None = None

@@ -126,7 +126,10 @@ def _connected_advice(view: OrderView, read: ShopOrderRead) -> str:
         " If you pay another way, record it as settled.",
     )
     if any(conflict.is_shipped for conflict in shop.unresolved().values()):
-        advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
+        advice = (
+            "Refund nothing for goods that were shipped in the shop, but count their stock. Refund any others, then "
+            "record it as settled."
+        )
     elif unrefundable > 0:
         lowered = Text(view.money(unrefundable))
         advice = Text(

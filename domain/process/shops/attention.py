@@ -30,6 +30,9 @@ from orderwright.domain.process.shops.changes import (
 )
 from orderwright.domain.text import Text, upper_first
 
+_SHIPPED_IN_SHOP = (
+    "Report the goods that have left as shipped. If all have left, complete the order in the shop instead."
+)
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
 
 
@@ -92,9 +95,9 @@ def _held_conflict_advice(view: OrderView, key: str, conflict: ShopConflictDetec
             elsewhere = " If another location has shipped them from its own stock, cancel them here instead."
             return Text(question, elsewhere), (confirm, release, cancel)
         return question, (confirm, release)
-    if conflict.is_payment_in_doubt:
+    if conflict.is_shipped or conflict.is_payment_in_doubt:
         advice: str = Text(
-            _PAYMENT_IN_DOUBT,
+            _SHIPPED_IN_SHOP if conflict.is_shipped else _PAYMENT_IN_DOUBT,
             f' Release the hold "{conflict_hold_label(conflict.hold)}" only for goods that must still ship: it ships ',
             goods,
             ".",

@@ -98,8 +98,11 @@ def is_completed_in_shop(view: OrderView) -> bool:
 def _asked_units(view: OrderView, conflict: ShopConflictDetected) -> tuple[Units, ...]:
     """Return the unshipped units of the conflict's shipment, or all if it names none or the order is completed."""
     unshipped = unshipped_physical_units(view)
-    named = conflict.shipment.units if conflict.shipment else None
-    return unshipped if named is None or is_completed_in_shop(view) else common_units(unshipped, named)
+    if is_completed_in_shop(view):
+        return unshipped
+    if conflict.shipment is None:  # an earlier release did not store it, or the order was reopened
+        return ()
+    return unshipped if conflict.shipment.units is None else common_units(unshipped, conflict.shipment.units)
 
 
 def rounding_tolerance(view: OrderView) -> int:

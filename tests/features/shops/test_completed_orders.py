@@ -4,6 +4,7 @@ import pytest
 
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.commands import AdjustStock, CancelOrder, CountStock, HoldOrder
 from orderwright.domain.errors import CommandRefused
@@ -333,12 +334,93 @@ def test_the_connector_sends_a_later_refund_after_the_answer(connect_in_memory):
 
 
 @only_woocommerce
+@pytest.mark.parametrize("is_pickup", [False, True], ids=["delivery", "pickup"])
 @pytest.mark.parametrize(("delay_s", "has_left"), [(3, False), (60, True)], ids=["by a plugin", "by staff"])
-def test_a_completion_ships_an_unprinted_delivery_only_if_it_is_not_part_of_the_checkout(connect, delay_s, has_left):
-    shop = open_shop(connect)
-    order = shop.order({"CUP": 2})
+def test_a_completion_during_the_checkout_ships_no_unprinted_parcel(connect_in_memory, is_pickup, delay_s, has_left):
+    shop = open_shop(connect_in_memory)
+    order = shop.fake.checkout({"CUP": 2})
+    if is_pickup:
+        shop.fake.choose_pickup(order)
+    shop.settle()
     shop.advance(delay_s)
     shop.fake.ship(order)
     shop.settle()
     asked = [item for item in shop.items(order) if item.action.startswith("Have the goods left?")]
     assert (bool(shop.shipped(order)), bool(asked)) == (has_left, not has_left)
+
+
+def ship_part_unread(shop, ordered, shipped):
+    order = shop.fake.checkout(ordered)
+    shop.fake.ship_part(order, shipped, "DHL1")
+    return order
+
+
+@only_woocommerce
+def test_goods_that_were_cancelled_before_the_answer_are_not_refunded(connect_in_memory):
+    shop = open_shop(connect_in_memory, send_refunds=True)
+    order = ship_part_unread(shop, {"CUP": 3, "TEA": 1}, {"CUP": 3})
+    shop.settle()
+    shop.execute(CancelOrder, order, lines={1: 1})
+    shop.work()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.advance(3600)
+    shop.settle()
+    assert shop.view(order).process.shop.refunded == 0
+    assert [item.action.split(",")[0] for item in shop.items(order)] == [
+        "Refund nothing for goods that were shipped in the shop"
+    ]
+
+
+def test_a_conflict_of_an_earlier_release_is_confirmed_only_once_the_order_is_completed(connect_in_memory, monkeypatch):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3, "TEA": 1}, {"CUP": 1})
+    conflict = Draft.conflict
+    with monkeypatch.context() as earlier:
+        earlier.setattr(Draft, "conflict", lambda *values, **named: conflict(*values, **named | {"shipment": None}))
+        shop.settle()
+    with pytest.raises(CommandRefused, match="no open question"):
+        shop.execute(ConfirmGoodsLeft, order)
+
+    shop.fake.ship(order)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (shop.shipped(order), on_hand(shop), shop.problems(order)) == ({"CUP": 3, "TEA": 1}, 17, [])
+
+
+def test_a_count_between_a_shipment_and_its_read_is_not_lowered(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 2, "TEA": 1}, {"CUP": 2})
+    shop.advance(100)
+    shop.pipeline.client.execute(CountStock("north", "CUP", 18))
+    shop.advance(100)
+    shop.settle()
+    shop.advance(100)
+    shop.fake.ship(order, "DHL2")
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (on_hand(shop), on_hand(shop, "TEA")) == (18, 19)
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_two_shipments_of_a_line_that_an_edit_has_split_are_both_recorded(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.order({"CUP": 1, "TEA": 1})
+    shop.fake.set_quantity(order, "CUP", 2)
+    shop.fake.pay(order)
+    shop.settle()
+    for tracking in ("DHL1", "DHL2"):
+        shop.fake.ship_part(order, {"CUP": 1}, tracking)
+        shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (shop.shipped(order), shop.unshipped(order)) == ({"CUP": 2}, {"TEA": 1})
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_question_ends_when_staff_cancel_the_shipment(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3}, {"CUP": 1})
+    shop.settle()
+    assert len(shop.items(order)) == 1
+    shop.fake.cancel_fulfillment(order)
+    shop.settle()
+    assert (shop.problems(order), shop.view(order).order.holds, shop.unshipped(order)) == ([], {}, {"CUP": 3})

@@ -685,6 +685,7 @@ SHAPES_6["ShopConflictDetected"] = {
     **SHAPES_5["ShopConflictDetected"],
     "shipment?": {
         "id": "text",
+        "at": "timestamp",
         "tracking?": "text",
         "carrier?": "text",
         "units?": [UNITS],

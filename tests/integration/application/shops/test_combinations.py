@@ -228,6 +228,7 @@ def test_a_pickup_that_is_completed_in_the_shop_is_collected(connect, ready):
     shop.settle()
     if ready:
         shop.execute(MarkReadyForPickup, order)
+    shop.advance(3600)
     shop.fake.ship(order)
     shop.settle()
     assert (shop.shipped(order), shop.problems(order)) == ({"CUP": 1}, [])
