@@ -77,7 +77,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     """The order was imported from the connected shop `shop`, or changed there. The next read is compared with this.
 
     - `reason`: why the order must wait, or empty.
-    - `is_brief`: that wait, or a pending refund, began recently and usually ends by itself, so it needs no attention yet.
+    - `is_brief`: that wait, a pending refund or an overpayment is recent and usually ends soon, so it is not listed yet.
     - `number`: the number by which the shop and the customer know the order, if that is not its ID.
     - `agreed_lines`: the lines as they were before an edit in the shop that is not applied yet, or else empty.
     - `total_difference`: by how much the shop's total has changed without an edit of its lines or a refund.
@@ -87,7 +87,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `texts`: the name and the keyed hash of each text that differs from the order as placed.
     - `shipments`: the IDs of the shop's shipments.
     - `cancelled`: all units that are cancelled once the cancellations from the shop have finished.
-    - `surplus`: what the customer paid beyond the order's total, for goods removed before the import.
+    - `surplus`: what the customer paid beyond the order's total, for goods removed before they were imported.
     - `unrefundable`: by how much edits have lowered the total in a shop that refunds only up to its current total.
     - `explained`: the part of the shop's refunds that repaid cancelled goods or approved refunds.
     - `is_finished`: the shop has shown the order as completed after everything had shipped.

@@ -9,7 +9,7 @@ from math import inf
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.shops.api import RefundRequest
 from orderwright.domain.errors import Poison, Transient
-from orderwright.domain.values import major_units
+from orderwright.domain.values import major_units, spread
 from orderwright.infrastructure.shops.woocommerce.client import Client, Resource
 
 LAST_REQUEST = "_orderwright_refunds"
@@ -17,6 +17,7 @@ LAST_REQUEST = "_orderwright_refunds"
 METHODS_MAX_AGE_S = 600
 
 # The shop stores a refund's reason before it calls the payment provider, but its meta data only afterward.
+_TAX_DECIMALS = 6  # the most that the shop stores
 _REASON = re.compile(r"Orderwright \d+-(\d{1,9})")
 
 
@@ -75,13 +76,16 @@ def request_body(order: JsonObject, currency: str, request: RefundRequest) -> Re
 
 
 def _item(line: JsonObject, currency: str, amount: int) -> Resource:
-    """Split an amount into the net part and each tax, in the proportions of the line."""
-    gross = Decimal(line.text("total") or 0) + Decimal(line.text("total_tax") or 0)
-    taxes = {
-        int(tax.text("id")): round(amount * Decimal(tax.text("total")) / gross)
-        for tax in line.children("taxes")
-        if gross and tax.text("total")
-    }
+    """Split an amount into the net part and each tax, in the proportions of the line.
+
+    The shop rounds the line's tax and each rate's part separately, so the parts only give the proportions.
+    """
+    total_tax = Decimal(line.text("total_tax") or 0)
+    gross = Decimal(line.text("total") or 0) + total_tax
+    rates = {int(tax.text("id")): Decimal(tax.text("total")) for tax in line.children("taxes") if tax.text("total")}
+    weights = [int(abs(part).scaleb(_TAX_DECIMALS)) for part in rates.values()]
+    tax = round(amount * total_tax / gross) if gross and any(weights) else 0
+    taxes = dict(zip(rates, spread(tax, weights), strict=True))
     return {
         "id": int(line.text("id")),
         "refund_total": float(major_units(amount - sum(taxes.values()), currency)),

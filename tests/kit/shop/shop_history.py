@@ -100,7 +100,10 @@ class History(Facts):
         for order in self.orders:
             order.most_wanted |= Counter(self.fake.wanted(order.id))
             if not self.is_woocommerce:
-                order.paid = self.fake.orders[order.id].received
+                found = self.fake.orders[order.id]
+                order.paid = found.received
+                to_ship = Counter({sku: found.unshipped[line] for sku, line in found.lines.items()})
+                order.most_wanted |= order.taken + to_ship  # staff can add a unit again after its return
             elif not order.paid and (found := self.fake.orders[int(order.id)])["date_paid"]:
                 order.paid = _cents(found["total"])
 

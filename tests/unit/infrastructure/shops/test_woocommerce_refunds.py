@@ -61,6 +61,13 @@ def test_the_fake_answers_each_recorded_refund_request_as_woocommerce_did():
             assert fake.available(sku) - available == len(case["restocked"]), case
 
 
+def test_a_request_refunds_the_tax_of_the_line_if_its_rate_is_rounded_differently():
+    line = {"id": 1, "total": "44.93", "total_tax": "8.98", "taxes": [{"id": 1, "total": "8.99"}]}
+    request = RefundRequest(number=1, amount=5391, lines={"1": RefundLine(1, 5391)}, shipping=0)
+    [item] = request_body(JsonObject({"id": 7, "line_items": [line]}), "EUR", request)["line_items"]
+    assert (item["refund_total"], item["refund_tax"]) == (44.93, [{"id": 1, "refund_total": 8.98}])
+
+
 def test_a_request_states_each_tax_and_puts_the_rest_on_the_fees():
     taxes = [{"id": 1, "total": "0.995"}, {"id": 2, "total": "1.985"}, {"id": 3, "total": ""}]
     order = {
