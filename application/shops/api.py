@@ -40,7 +40,8 @@ class CounterMovement(NamedTuple):
 
     `id` is unique in the shop and never changes. `needs_count` marks a restock whose goods may not be back, such as the
     return of a parcel. The connector ignores such a restock if the order was imported. If it `can_be_undone` in the
-    shop, only a stock count confirms it.
+    shop, only a stock count confirms it. Units with `reserved_at` are deducted only from an opening stock that was
+    taken after that time, and has not been counted.
     """
 
     id: str
@@ -49,6 +50,7 @@ class CounterMovement(NamedTuple):
     at: datetime
     needs_count: bool = False
     can_be_undone: bool = False
+    reserved_at: datetime | None = None
 
 
 class RefundLine(NamedTuple):

@@ -1,4 +1,4 @@
-"""Book the goods that a shop sells or takes back at its counter, for which Orderwright has no order.
+"""Book the goods that a shop sells or takes back, usually at its counter, and for which Orderwright has no order.
 
 Each movement becomes one stock adjustment whose idempotency key is the movement's ID. The key is stored with the
 adjustment, so neither another read, a restart nor a restore can book a movement twice.
@@ -15,6 +15,7 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.result import Status
 from orderwright.application.commands.stock_command import StockContext, StockPlan
 from orderwright.application.ports.shop_store import ShopStore
+from orderwright.application.shops import older_orders
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot
 from orderwright.application.shops.later_stock import LaterStock
 from orderwright.application.shops.pass_report import Outcome
@@ -44,18 +45,18 @@ class CounterSales:
 
     def book(self, outcome: Outcome, order: OrderSnapshot | None) -> Outcome:
         """Book the order's movements since the connection. List those in doubt, and keep their units off sale."""
-        cursor = self.store.cursor(self.name) if order and order.counter_movements else None
+        cursor = self.store.cursor(self.name) if order and (order.counter_movements or order.completed_at) else None
         if not (order and cursor) or (order.is_sold_in_person and outcome.row.order_id):  # its parcel books the stock
             return outcome
         row = outcome.row
         booked = []
         unconfirmed = []
         unbooked = Counter[str]()
-        for movement in _without_bundles(self.handler, order.counter_movements, since=cursor.connected_at):
+        movements = [*order.counter_movements, *older_orders.departures(row, order, cursor)]
+        for movement in _without_bundles(self.handler, movements, since=cursor.connected_at):
             if movement.needs_count and row.order_id:  # the imported order gets a return instead
                 continue
-            cause = "sold at the counter" if movement.quantity < 0 else "restocked"
-            description = f"{abs(movement.quantity)} x {movement.sku} {cause}"
+            description = _describe(movement)
             is_confirmed = self.trusts_restocks or bool(row.confirmed_restock and movement.at <= row.confirmed_restock)
             needs_count = movement.needs_count and (movement.can_be_undone or not is_confirmed)
             try:
@@ -137,6 +138,16 @@ def _without_bundles(
     return parts
 
 
+def _describe(movement: CounterMovement) -> str:
+    sale = "shipped" if movement.reserved_at else "sold at the counter"
+    return f"{abs(movement.quantity)} x {movement.sku} {sale if movement.quantity < 0 else 'restocked'}"
+
+
+def _later_stock(context: StockContext, stream: str, since: datetime) -> LaterStock:
+    rows = context.store.read(context.store.stock.versions_before({stream: since}))
+    return LaterStock(since, [row.event for row in rows])
+
+
 class _Unconfirmed(CommandRefused):
     """Nobody has confirmed that the goods of a restock are back."""
 
@@ -157,10 +168,14 @@ class _AdjustForCounter(AdjustStock):
         stream = command.stream()
         at = min(command.movement.at, context.now)
         stock = context.stock[stream]
-        rows = context.store.read(context.store.stock.versions_before({stream: at}))
-        later = LaterStock(at, [row.event for row in rows])
+        later = _later_stock(context, stream, at)
         if later.is_counted() or later.opened_at() or not stock.is_tracked:
             return [StockPlan()]
+        if command.movement.reserved_at:
+            since_reservation = _later_stock(context, stream, command.movement.reserved_at)
+            if since_reservation.is_counted() or not since_reservation.opened_at():
+                return [StockPlan()]
+            later = since_reservation
         if command.movement.needs_count:
             raise _Unconfirmed("the order was never imported. Record a stock count of the SKU")
         if later.may_include(command.quantity):

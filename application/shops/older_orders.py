@@ -4,10 +4,11 @@ Such an order is listed until an operator imports or ignores it. One that is pai
 shipped before it, so the connector imports it without asking.
 """
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
-from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot
 from orderwright.domain.errors import CommandRefused
 
 PENDING = "pending"
@@ -20,8 +21,28 @@ def decision_after_read(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCur
     """Return the decision on an older order. Once it was listed, staff may have shipped it, so only they decide."""
     if row.decision or order.status != "open":
         return row.decision
-    is_paid_since = order.paid_at is not None and order.paid_at >= cursor.connected_at
-    return IMPORT if is_paid_since else PENDING
+    return IMPORT if is_paid_since_connection(order, cursor) else PENDING
+
+
+def is_paid_since_connection(order: OrderSnapshot, cursor: ShopCursor) -> bool:
+    return order.paid_at is not None and order.paid_at >= cursor.connected_at
+
+
+def departures(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> Iterator[CounterMovement]:
+    """Yield the goods of an older order that staff have completed instead of importing it.
+
+    The connector adds an open order's units to the opening stock, so they must be deducted from that.
+    """
+    completed_at = order.completed_at
+    if row.order_id or row.decision == IGNORE or order.created_at >= cursor.start or not completed_at:
+        return
+    restocks = [movement for movement in order.counter_movements if movement.quantity > 0]
+    restocked_before = Counter(movement.sku for movement in restocks if movement.at < cursor.connected_at)
+    for sale in order.as_counter_sale:
+        omitted = min(-sale.quantity, restocked_before[sale.sku])
+        restocked_before[sale.sku] -= omitted
+        if sale.quantity + omitted:
+            yield sale._replace(quantity=sale.quantity + omitted, at=completed_at, reserved_at=cursor.connected_at)
 
 
 def command_advice(shop: str, order: OrderSnapshot) -> str:

@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.shops.older_orders import IGNORE, IMPORT, decide
+from orderwright.commands import CountStock
 from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.connected import STAFF
 
@@ -92,3 +93,58 @@ def test_a_decision_survives_a_read_that_began_before_it(connect):
     shop.fake.fault = decide_during_read
     shop.sync()
     assert (shop.id(order), shop.problems()) == ("", [])
+
+
+def open_with_older_order(connect, **options):
+    """Connect a shop whose product JUG gets its opening stock from the shop, with an older order for two of ten units."""
+    shop = connect(start=False, settings=STAFF, follow_stock=True, publish_stock=True)
+    shop.fake.add_product("JUG", stock=10)
+    order = shop.fake.checkout({"JUG": 2}, **options)
+    connect_later(shop)
+    wait(shop)
+    assert jugs(shop) == (10, 8)
+    return shop, order
+
+
+def wait(shop):
+    for _ in range(4):
+        shop.advance(400)
+        shop.settle()
+
+
+def jugs(shop):
+    """Return the units on hand here, and those that the shop offers."""
+    levels = shop.connector.stock.saleable.stock_of(["JUG"])["JUG"].levels
+    return sum(level.on_hand for level in levels.values()), shop.fake.available("JUG")
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_an_older_order_that_is_paid_and_collected_after_the_connection_is_sold(connect_in_memory):
+    shop, order = open_with_older_order(connect_in_memory, paid=False, method="cheque")
+    shop.fake.choose_pickup(order)
+    shop.fake.set_status(order, "completed")
+    wait(shop)
+    assert (shop.shipped(order), jugs(shop), shop.problems()) == ({"JUG": 2}, (8, 8), [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize("is_counted", [False, True])
+def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(connect, is_counted):
+    shop, order = open_with_older_order(connect)
+    if is_counted:
+        shop.pipeline.client.execute(CountStock("MAIN", "JUG", 8))
+        wait(shop)
+    shop.fake.ship(order)
+    wait(shop)
+    shop.sync(since=shop.start + timedelta(hours=1))
+    assert (shop.id(order), jugs(shop), shop.problems()) == ("", (8, 8), [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_completing_an_older_order_leaves_the_stock_that_staff_have_recorded(connect_in_memory):
+    shop = connect_in_memory(start=False, settings=STAFF, follow_stock=True, publish_stock=True)
+    order = shop.fake.checkout({"CUP": 2})
+    connect_later(shop)
+    shop.fake.ship(order)
+    wait(shop)
+    assert (shop.fake.available("CUP"), shop.problems()) == (20, [])
