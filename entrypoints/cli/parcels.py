@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from orderwright.application.shipping.pick_list import ParcelToPull, PickListEntry
     from orderwright.domain.process.payments.cash_on_delivery import PaymentOnDelivery
     from orderwright.domain.values import Address
+    from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
 
@@ -66,6 +67,7 @@ def list_parcels(
             rows = (_row(entry, cli.output_format == "table") for entry in entries)
             count = cli.rows(rows, COLUMNS, empty="nothing is ready for pickup" if ready else "nothing to pick")
             _warn_to_pull(cli, stopped)
+        _warn_of_old_reads(cli, runtime)
     if count == limit:
         cli.echo(f"showing the first {limit} parcels; increase --limit to show more")
 
@@ -77,6 +79,13 @@ def _warn_to_pull(cli: Cli, parcels: "list[ParcelToPull]") -> None:
             f"DO NOT SHIP {parcel.order_id} parcel {parcel.parcel}: {parcel.reason}; discard its printed label and "
             f"slip, put back its units, and run: orderwright parcels unpack {unpack}"
         )
+
+
+def _warn_of_old_reads(cli: Cli, runtime: "Runtime") -> None:
+    from orderwright.application.queries.display_formatting import format_duration
+
+    for shop in runtime.queries.lagging_shops():
+        cli.echo(f"orders may be out of date: the shop {shop.name} was last read {format_duration(shop.lag_s)} ago")
 
 
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
@@ -208,6 +217,7 @@ def _hand_over(cli: Cli, request: "OrderCommand") -> int:
     from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 
     with cli.runtime() as runtime:
+        _warn_of_old_reads(cli, runtime)
         handler = runtime.handler(dry_run=cli.dry_run)
         before = handler.load_order(encode_id(request.order_id)).view
         result = handler.execute(request, actor=cli.actor, key=cli.key, dry_run=cli.dry_run)
@@ -247,6 +257,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
             return result
 
         _warn_to_pull(cli, runtime.queries.pick_list.to_pull())
+        _warn_of_old_reads(cli, runtime)
         code = execute_rows(
             cli,
             shipper.plan(shipments),

@@ -63,6 +63,8 @@ def change_items(view: OrderView) -> Iterator[Item]:
 def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
+        if view.process.shop.refunded and has_shipped(view):
+            advice += " If refunded goods are back, record their return here, so that they are restocked."
         actions: tuple[Action, ...] = ()
         if conflict.hold and _can_stop_goods(view):
             advice, actions = _held_conflict_advice(view, key, conflict)

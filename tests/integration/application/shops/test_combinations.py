@@ -45,6 +45,7 @@ def test_a_refund_just_before_the_parcel_leaves_is_listed(connect, status):
     shop.fake.set_status(order, status)
     shop.settle()
     assert "2 x CUP had already shipped" in shop.problems(order)[0]
+    assert "record their return here" in shop.items(order)[0].action
 
 
 @woo

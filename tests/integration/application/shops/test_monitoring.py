@@ -1,9 +1,11 @@
 """Operators see a shop's lag and failures in `doctor`, the alert emails, the dashboard and the metrics."""
 
+import json
 import re
 from io import BytesIO
 
 import pytest
+from typer.testing import CliRunner
 from werkzeug.test import Client
 
 from orderwright.application.breakers.model import State
@@ -12,6 +14,7 @@ from orderwright.domain.errors import BreakerOpen, OrderwrightError
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.web import metrics_application
+from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.shop.connected import STAFF
@@ -128,6 +131,16 @@ def test_the_shipping_pages_say_that_the_last_read_is_old_until_the_next_read(co
         assert text.count("Orders may be out of date: the shop main was last read 2 h") == 1
     shop.sync()
     assert not any("out of date" in text for text in shipping_pages(shop, order))
+
+
+@pytest.mark.parametrize("command", ["parcels list", "parcels shipped {} --dry-run"])
+def test_the_shipping_commands_say_that_the_last_read_is_old(connect, command):
+    shop = connect(settings=STAFF | {"carrier_service": "manual"})
+    arguments = command.format(shop.id(shop.order())).split()
+    environment = {"DATABASE_URL": shop.url, "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.fake.settings()})}
+    assert "out of date" not in CliRunner().invoke(app, arguments, env=environment).stderr
+    shop.sql("UPDATE shops SET listed_at = listed_at - interval '2 hours'")
+    assert "the shop main was last read 2 h" in CliRunner().invoke(app, arguments, env=environment).stderr
 
 
 def test_a_shop_has_one_item_for_as_long_as_its_last_read_is_old(connect):
