@@ -94,9 +94,10 @@ TESTED = {
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
     "docs/operations/scaling.md": (4, "system/docs/test_projections.py", "system/docs/test_settings.py"),
-    "docs/operations/upgrade.md": (5, "system/upgrade/test_older_dumps.py", "system/deploy/test_upgrade.py"),
+    "docs/operations/upgrade.md": (3, "system/upgrade/test_older_dumps.py", "system/deploy/test_upgrade.py"),
     "docs/operations/release-steps.md": (
-        3,
+        5,
+        "system/upgrade/test_older_dumps.py",
         "system/docs/test_back_office.py",
         "system/docs/test_one_server_operations.py",
         "system/docs/test_providers.py",

@@ -12,8 +12,9 @@ from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEM
 from tests.kit.docs.page import Page
 
 PAGE = Page("docs/operations/personal-data.md")
+RELEASE_STEPS = Page("docs/operations/release-steps.md")
 PRUNE = PAGE.span("orderwright customers prune").removeprefix("orderwright ")
-ENCRYPT = PAGE.span("orderwright customers encrypt").removeprefix("orderwright ")
+ENCRYPT = RELEASE_STEPS.span("orderwright customers encrypt").removeprefix("orderwright ")
 
 
 @pytest.fixture
