@@ -40,6 +40,7 @@ TESTED = {
         "system/applications/test_fastapi.py",
         "system/docs/test_application_testing.py",
     ),
+    "docs/how-to/rehearse-without-accounts.md": (3, "system/docs/test_providers.py", "system/docs/test_rehearsals.py"),
     "docs/how-to/returns.md": (3, "system/docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (2, "system/docs/test_providers.py", "system/docs/test_back_office.py"),
     "docs/how-to/stock.md": (4, "system/docs/test_back_office.py"),
@@ -77,7 +78,7 @@ TESTED = {
         "system/deploy/test_one_process_compose.py",
     ),
     "docs/operations/monitoring.md": (1, "system/deploy/test_failed_units.py"),
-    "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py", "system/docs/test_rehearsals.py"),
+    "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py"),
     "docs/operations/processes.md": (
         4,
         "system/deploy/test_one_server.py",

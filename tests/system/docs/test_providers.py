@@ -23,6 +23,7 @@ from tests.system.upgrade.releases import SECOND_RELEASE, checkout_release
 pytestmark = pytest.mark.process
 
 LABELS, EMAIL, STRIPE = (Page(f"docs/how-to/{name}.md") for name in ("shipping-labels", "email", "stripe"))
+REHEARSAL = Page("docs/how-to/rehearse-without-accounts.md")
 MONITORING = Page("docs/operations/monitoring.md")
 UPGRADE = Page("docs/operations/release-steps.md")
 
@@ -82,7 +83,7 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
 
 def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, database):
     port = str(reserve_port())
-    _python, *arguments = shlex.split(STRIPE.blocks("sh")[0].replace("12111", port))
+    _python, *arguments = shlex.split(REHEARSAL.blocks("sh")[0].replace("12111", port))
     (tmp_path / "stripe").write_text(SECRET_KEY, encoding="utf-8")
     (tmp_path / "orderwright.toml").write_text(STRIPE.blocks("toml")[0].replace("/run/secrets/", ""), encoding="utf-8")
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_STRIPE_URL": f"http://127.0.0.1:{port}"})
@@ -91,8 +92,8 @@ def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, 
     with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):
         await_that(lambda: program.call("reconcile").code == 0, interval_s=0.2)
         assert "test mode" in program.call("doctor", "--all").out
-        pay, save = (block.replace("12111", port) for block in STRIPE.blocks("sh")[1:])
-        decline = pay.replace("payment_method=pm_card_visa", STRIPE.span("payment_method=pm_card"))
+        pay, save = (block.replace("12111", port) for block in REHEARSAL.blocks("sh")[1:])
+        decline = pay.replace("payment_method=pm_card_visa", REHEARSAL.span("payment_method=pm_card"))
         payment, declined, card = (
             json.loads(subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout)
             for command in (pay, decline, save)

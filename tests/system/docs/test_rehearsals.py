@@ -16,19 +16,19 @@ from tests.kit.waiting import await_that
 
 pytestmark = pytest.mark.process
 
-GOING_LIVE = Page("docs/operations/one-server.md")
-REHEARSAL = shlex.split(GOING_LIVE.span("orderwright simulator"))[-2:]
+GUIDE = Page("docs/how-to/rehearse-without-accounts.md")
+REHEARSAL = shlex.split(GUIDE.span("orderwright simulator"))[-2:]
 
 
 def test_init_accepts_the_fakes_and_doctor_reaches_them(tmp_path, database, stripe_account):
     port = str(reserve_port())
-    simulator = shlex.split(GOING_LIVE.span("orderwright simulator").replace("12112", port))[1:]
+    simulator = shlex.split(GUIDE.span("orderwright simulator").replace("12112", port))[1:]
     answers = [
         ("database_url", database),
         ("payment_service", ""),
-        ("stripe_secret_key", "sk_test_fake"),
+        ("stripe_secret_key", GUIDE.span("sk_test_fake")),
         ("warehouse_service", ""),
-        ("carrier_service", GOING_LIVE.span("http://127.0.0.1").replace("12112", port)),
+        ("carrier_service", GUIDE.span("http://127.0.0.1:12112").replace("12112", port)),
         ("risk_service", ""),
         ("mail_service", "none"),
         ("alert_mail", ""),
