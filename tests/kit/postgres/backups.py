@@ -1,4 +1,4 @@
-"""Run the commands of the backup guide, and compare a restored database with its original."""
+"""Run the backup commands of the PostgreSQL guide, and compare a restored database with its original."""
 
 import os
 import shlex
@@ -18,7 +18,7 @@ from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
 from tests.kit.program import ProcessResult, Program
 
-GUIDE = Page("docs/operations/backup.md")
+GUIDE = Page("docs/operations/postgres.md")
 _binaries = cache(find_binaries)
 TABLES = """
     SELECT schemaname, tablename FROM pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')"""

@@ -58,12 +58,11 @@ TESTED = {
         "system/docs/test_development_server.py",
     ),
     "docs/operations/backup.md": (
-        12,
+        5,
         "system/postgres/test_backup.py",
-        "system/postgres/test_backup_guide.py",
         "system/deploy/test_backups.py",
         "system/deploy/test_one_server.py",
-        "system/docs/test_rehearsals.py",
+        "system/deploy/test_going_live.py",
     ),
     "docs/operations/cluster.md": (
         8,
@@ -87,7 +86,7 @@ TESTED = {
     ),
     "docs/operations/personal-data.md": (7, "integration/application/privacy/test_manual.py"),
     "docs/operations/postgres.md": (
-        6,
+        13,
         "system/docs/test_postgres.py",
         "system/docs/test_how_to_guides.py",
         "system/postgres/test_backup_guide.py",

@@ -21,6 +21,7 @@ from tests.kit.checker.expect import Expect
 from tests.kit.checker.verdict import Verdict
 from tests.kit.deployment.deployment import NO_MANUAL_REVIEW, Deployment, DeploymentConfig, format_violations
 from tests.kit.deployment.load import Submission, make_orders
+from tests.kit.docs.page import Page
 from tests.kit.faults.postgres import Cluster
 from tests.kit.postgres.backups import GUIDE, run_script
 from tests.kit.waiting import await_that
@@ -100,7 +101,7 @@ def check_restored(shop: Deployment, restored: Cluster, directory: Path) -> None
         "ORDERWRIGHT_GATEWAY_URL": shop.gateway_url,
         "ORDERWRIGHT_MASTER_KEY": MASTER_KEY,
     }
-    compare = GUIDE.shell_blocks_under("After a restore")[0].replace("sudo -u orderwright ", "")
+    compare = Page("docs/operations/backup.md").shell_blocks_under("After a restore")[0]
     run_script(compare, directory, **environment)
     send_wakeups_for_unknown_orders(restored.dsn)
     for role in shop.roles:

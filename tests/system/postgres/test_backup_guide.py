@@ -1,4 +1,4 @@
-"""Each method in the backup guide restores an installation whole: rows, privileges, queues and a custom projection.
+"""Each backup method in the manual restores an installation whole: rows, privileges, queues and a custom projection.
 
 The server has two installations, one in the schema `public` and one in another schema. Their owner is no superuser.
 """
