@@ -92,9 +92,14 @@ TESTED = {
         "system/postgres/test_backup_guide.py",
     ),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
-    "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
+    "docs/operations/runbook.md": (
+        7,
+        "system/docs/test_how_to_guides.py",
+        "system/docs/test_one_server_operations.py",
+        "system/upgrade/test_older_dumps.py",
+    ),
     "docs/operations/scaling.md": (4, "system/docs/test_projections.py", "system/docs/test_settings.py"),
-    "docs/operations/upgrade.md": (3, "system/upgrade/test_older_dumps.py", "system/deploy/test_upgrade.py"),
+    "docs/operations/upgrade.md": (2, "system/deploy/test_upgrade.py"),
     "docs/operations/release-steps.md": (
         5,
         "system/upgrade/test_older_dumps.py",

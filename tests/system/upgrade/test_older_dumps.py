@@ -17,7 +17,7 @@ from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 pytestmark = pytest.mark.process
 
 GUIDE = Page("docs/operations/release-steps.md")
-REPAIR_GUIDE = Page("docs/operations/upgrade.md")
+RUNBOOK = Page("docs/operations/runbook.md")
 FORMATS_WITH_CORRECTION = range(1, 8)
 CONVERT, RESTORE = GUIDE.shell_blocks_under("Older dumps")
 DEAD_LETTERS = "SELECT id, order_id, step, state, reason, cause_hash FROM dead_letters"
@@ -99,5 +99,5 @@ def test_a_table_that_an_uncorrected_restore_lost_is_reported_and_can_be_copied_
         assert "restore the backup again" in result.err
 
         migrate.up(spare)
-        run_script(REPAIR_GUIDE.shell_blocks_under("Repair an incomplete schema")[0], tmp_path, **urls)
+        run_script(RUNBOOK.shell_blocks_under("Repair an incomplete schema")[0], tmp_path, **urls)
         assert len(run(program, "dlq list --json").json()) == 1
