@@ -28,7 +28,7 @@ def summarize(defects: Sequence[SchemaDefect]) -> str:
 def advise(defects: Sequence[SchemaDefect]) -> list[str]:
     """Return the lines that tell the operator what to do."""
     if not all(defect.repair for defect in defects):
-        return [RESTORE_ADVICE, "Otherwise, see docs/operations/upgrade.md#repair-an-incomplete-schema."]
+        return [RESTORE_ADVICE, "Otherwise, see docs/operations/runbook.md#repair-an-incomplete-schema."]
     repairs = list(dict.fromkeys(defect.repair for defect in defects))
     more = ["Then run `orderwright migrate check` for the remaining repairs."] if len(repairs) > MAX_LISTED else []
     return [RESTORE_ADVICE, "Otherwise, run as the schema owner (SQL in psql):", *repairs[:MAX_LISTED], *more]
