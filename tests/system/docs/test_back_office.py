@@ -22,8 +22,9 @@ from tests.kit.program import order_line
 
 pytestmark = pytest.mark.process
 
-RETURNS, WAREHOUSE, DASHBOARD, ORDERS, STOCK = (
-    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders", "stock")
+RETURNS, WAREHOUSE, DASHBOARD, ORDERS, PAYING, STOCK = (
+    Page(f"docs/how-to/{name}.md")
+    for name in ("returns", "warehouse", "dashboard", "manage-orders", "ways-to-pay", "stock")
 )
 LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
 
@@ -43,6 +44,7 @@ class DocumentedPipeline:
         for line in LINES:
             pipeline.receive_stock(line["sku"], 100)
         ORDERS.write_files(Path())
+        PAYING.write_files(Path())
 
     def submit(self, *order_ids, deliver=True, **changes):
         for order_id in order_ids:
@@ -96,6 +98,16 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     }
     shipments = shop.run(Page("docs/how-to/import-shop-exports.md").span("orderwright report"))
     assert shop.order("A-1001").parcels[0].tracking in shipments
+
+
+def test_one_item_of_a_return_is_exchanged_and_another_refunded(shop):
+    shop.pipeline.receive_stock("SHIRT-L", 5)
+    shop.submit("A-1001")
+    shop.run("returns create A-1001 --line 1:1 --line 2:1")
+    shop.run(*RETURNS.shell_blocks_under("Exchange one item and refund another"))
+    assert [(line.sku, line.shipped) for line in shop.order("A-1001-R1").lines] == [("SHIRT-L", 1)]
+    assert (shop.order("A-1001").refunded, shop.client.get_stock("TEA").available) == (500, 100)
+    assert shop.attention() == []
 
 
 def test_undelivered_parcels_are_reshipped_refunded_or_closed(shop):
@@ -269,7 +281,7 @@ def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(
     assert shop.attention() == [("A-1001", "shipped_after_cancel"), ("WEB-2004", "shipped_after_cancel")]
     shop.run(WAREHOUSE.span("orders collect WEB-2004"))
     shop.run("orders parcel WEB-2004 1 delivered")
-    shop.run(RETURNS.span("returns create A-1001 --all --unbilled"))
+    shop.run(WAREHOUSE.span("returns create WEB-2004 --all --unbilled").replace("WEB-2004", "A-1001"))
     shop.run("returns receive A-1001 1 --restock --no-refund")
     assert [(order.outcome, order.captured) for order in map(shop.order, ("WEB-2004", "A-1001"))] == [
         ("delivered", 3500),
@@ -280,7 +292,7 @@ def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual", "carrier_service": "manual"}])
 def test_staff_buy_labels_in_a_carriers_portal(shop):
-    [block] = Page("docs/how-to/shipping-labels.md").shell_blocks_under("Buy labels in a carrier's portal")
+    [block] = WAREHOUSE.shell_blocks_under("Use a carrier's portal")
     export, preview, ship = block.splitlines()
 
     def buy_labels():
@@ -357,8 +369,12 @@ def test_an_order_is_corrected_and_refunded(shop):
     shop.submit("WEB-2003")
     shop.pipeline.configure_services(soft_decline_share=0)
     Path("token.txt").write_text("tok_new\n", encoding="utf-8")
-    for start in ("orders change WEB-2003 --ship-to", "orders change WEB-2003 --payment", "orders parcel"):
-        shop.shell.run(f"orderwright {ORDERS.span(start)}")
+    for page, start in [
+        (ORDERS, "orders change WEB-2003 --ship-to"),
+        (PAYING, "orders change WEB-2003 --payment"),
+        (ORDERS, "orders parcel"),
+    ]:
+        shop.shell.run(f"orderwright {page.span(start)}")
         shop.pipeline.run_until_idle(deliver=False)
     assert (shop.order("WEB-2003").captured, shop.attention()) == (3500, [("WEB-2003", "undelivered")])
     shop.run(ORDERS.span("orders parcel WEB-2003 1 delivered"))
@@ -373,11 +389,11 @@ def test_an_order_is_corrected_and_refunded(shop):
 
 
 def test_a_phone_order_is_paid_by_bank_transfer_invoice_or_card(shop):
-    [submit] = ORDERS.shell_blocks_under("Enter a phone order")
+    [submit] = PAYING.shell_blocks_under("Enter a phone order")
     shop.run(submit)
     order = json.loads(Path("phone-order.json").read_text(encoding="utf-8"))
     del order["settled"]
-    [invoice] = ORDERS.shell_blocks_under("Accept payment by bank transfer or invoice")
+    [invoice] = PAYING.shell_blocks_under("Accept payment by bank transfer or invoice")
     assert re.search(r"INVOICE-1 .*24\.80.*24\.80", shop.run(invoice))
     assert not shop.client.list_orders(awaits_payment=True).items
     shop.client.submit(order | {"order_id": "PHONE-2", "payment": {"token": "tok_visa_4242"}})
@@ -425,6 +441,6 @@ def test_an_order_on_the_pick_list_is_edited(shop):
     assert {kind for _, kind in shop.attention()} == {"parcel_check"}
 
     shop.submit("WEB-2004")
-    shop.run(f"orders edit WEB-2004 {ORDERS.span('--swap 1x2')} --paid-by Cash")
+    shop.run("orders edit WEB-2004 --swap 1x2:CUP-RED:25.00 --paid-by Cash")
     order = shop.order("WEB-2004")
     assert (order.lines[2].sku, order.lines[2].quantity, order.total) == ("CUP-RED", 2, 4000)

@@ -61,6 +61,8 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
             f'easypost_url = "{carrier.url}"\nrisk_service = "none"\ngateway_url = "http://127.0.0.1:{reserve_port()}"\n',
             MONITORING.blocks("toml")[0],
             *(block.replace('"*" = { ', own_products) for block in LABELS.blocks("toml")),
+            '[ship_from.MAIN]\nname = "Example Shop"\nstreet = "417 Montgomery St"\ncity = "San Francisco"\n',
+            'region = "CA"\npostal_code = "94104"\ncountry = "US"\nphone = "4155550100"\n',
         ]
         (tmp_path / "orderwright.toml").write_text("".join(settings).replace("/run/secrets/", ""), encoding="utf-8")
         run(program, LABELS.span("orderwright services check"))
