@@ -39,7 +39,7 @@ def test_reference_lists_every_setting_with_its_default() -> None:
         (ProductSettings, REFERENCE, "Products"),
         (SenderSettings, REFERENCE, "Warehouse addresses"),
         (WarehouseSettings, REFERENCE, "Warehouses"),
-        (ShopSettings, Page("docs/how-to/connect-a-shop.md"), "Settings"),
+        (ShopSettings, Page("docs/reference/shops.md"), "Settings"),
     ],
 )
 def test_the_manual_lists_every_key_of_a_table(model: type[BaseModel], page: Page, heading: str) -> None:

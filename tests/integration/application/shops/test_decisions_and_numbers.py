@@ -17,7 +17,8 @@ from tests.kit.shop.connected import STAFF
 from tests.kit.web.browser import Browser
 
 pytestmark = pytest.mark.parametrize("platform", ["woocommerce"])
-MANUAL = Page("docs/how-to/connect-a-shop.md")
+MANUAL = Page("docs/how-to/work-with-a-shop.md")
+REFERENCE = Page("docs/reference/shops.md")
 
 
 def browser(shop):
@@ -176,7 +177,7 @@ def test_staff_finish_each_kind_of_return_with_one_form(connect):
     shop.advance(5)
     shop.fake.refund(older, {"CUP": 1})
     shop.settle()
-    run(shop, MANUAL.span("orderwright shops restock").replace("ID", older))
+    run(shop, REFERENCE.span("orderwright shops restock").replace("ID", older))
     shop.settle()
     assert [item.order_id for item in shop.items()] == [owed]
     assert (shop.fake.available("CUP"), shop.fake.available("TEA")) == (22, 19)
