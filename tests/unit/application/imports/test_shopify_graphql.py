@@ -1,7 +1,6 @@
 """Test that Shopify's GraphQL format converts like its REST format, and that incomplete files are rejected."""
 
 import json
-import re
 from contextlib import closing, suppress
 
 import pytest
@@ -45,7 +44,7 @@ def test_every_layout_converts_to_the_same_order_as_the_rest_format(load):
 
 
 def test_the_documented_query_selects_all_that_is_needed():
-    [query] = re.findall(r"```graphql\n(.*?)```", (ROOT / "docs/reference/file-formats.md").read_text(), re.DOTALL)
+    query = (ROOT / "examples/shopify_orders.graphql").read_text(encoding="utf-8")
     with closing(FakeShopify()) as shop:
         shop.add_product("CUP", stock=20)
         edited, returned, held, cancelled = (shop.checkout({"CUP": 3}) for _ in range(4))
