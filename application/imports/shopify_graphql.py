@@ -116,7 +116,7 @@ def require_fields(order: JsonObject) -> None:
     if missing:
         raise CommandRefused(
             f"the GraphQL query did not select {', '.join(dict.fromkeys(missing))}; export the orders again with the "
-            "query in docs/reference/file-formats.md"
+            "query in examples/shopify_orders.graphql"
         )
 
 
