@@ -21,7 +21,7 @@ from tests.kit.paths import ROOT
 from tests.kit.shop.shop import Shop
 
 MANUAL = Page("docs/how-to/email.md")
-DETAILS = tomllib.loads(MANUAL.blocks("toml")[0].replace("MAIN", "north")) | {"warehouses": [{"id": "north"}]}
+DETAILS = tomllib.loads(MANUAL.blocks("toml")[1].replace("MAIN", "north")) | {"warehouses": [{"id": "north"}]}
 CUPS = {"sku": "cup", "name": "<i>Cup</i>", "quantity": 3, "amount": 1000}
 NOW = datetime(2027, 1, 15, 23, 30, tzinfo=UTC)
 

@@ -15,11 +15,12 @@ from tests.kit.docs.page import Page, run_script
 from tests.kit.servers.ports import reserve_port
 
 PAGE = Page("docs/how-to/external-services.md")
+EMAIL = Page("docs/how-to/email.md")
 STRIPE = Page("docs/how-to/stripe.md")
 
 
 def test_the_settings_for_going_live_are_complete(tmp_path: Path) -> None:
-    [text] = PAGE.blocks("toml")
+    text = PAGE.blocks("toml")[0] + EMAIL.blocks("toml")[1]
     for name in re.findall(r"/etc/orderwright/(\w+)", text):
         (tmp_path / name).write_text("sk_test_" + "x" * 32, encoding="utf-8")
     file = tmp_path / "orderwright.toml"

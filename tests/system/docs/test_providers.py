@@ -49,22 +49,20 @@ def mailbox(certificates):
 
 def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_path, database, certificates, mailbox):
     (tmp_path / "easypost").write_text(easypost.API_KEY, encoding="utf-8")
-    (tmp_path / "mail-password").write_text(smtp.PASSWORD, encoding="utf-8")
-    exports = EMAIL.blocks("sh")[0].replace("smtp.example:465", f"127.0.0.1:{mailbox.port}")
-    environment = dict(
-        word.split("=", 1) for word in shlex.split(exports.replace("/etc/orderwright/", "")) if "=" in word
-    )
-    program = Program(tmp_path, {**environment, "DATABASE_URL": database, "SSL_CERT_FILE": str(certificates.ca)})
+    (tmp_path / "mail_password").write_text(smtp.PASSWORD, encoding="utf-8")
+    program = Program(tmp_path, {"DATABASE_URL": database, "SSL_CERT_FILE": str(certificates.ca)})
     own_products = f'"*" = {{ {LABELS.span("made_by_shop = true")}, '  # the manual's step for parcels into the EU
     with closing(easypost.FakeEasyPost()) as carrier:
         settings = [
             f'easypost_url = "{carrier.url}"\nrisk_service = "none"\ngateway_url = "http://127.0.0.1:{reserve_port()}"\n',
+            EMAIL.blocks("toml")[0].replace(":465", f":{mailbox.port}").replace("@smtp.example", "@127.0.0.1"),
             MONITORING.blocks("toml")[0],
             *(block.replace('"*" = { ', own_products) for block in LABELS.blocks("toml")),
             '[ship_from.MAIN]\nname = "Example Shop"\nstreet = "417 Montgomery St"\ncity = "San Francisco"\n',
             'region = "CA"\npostal_code = "94104"\ncountry = "US"\nphone = "4155550100"\n',
         ]
-        (tmp_path / "orderwright.toml").write_text("".join(settings).replace("/run/secrets/", ""), encoding="utf-8")
+        text = "".join(settings).replace("/run/secrets/", "").replace("/etc/orderwright/", "")
+        (tmp_path / "orderwright.toml").write_text(text, encoding="utf-8")
         run(program, LABELS.span("orderwright services check"))
         run(program, EMAIL.span("orderwright settings set"))
         run(program, "stock receive MAIN TEA 1 --delivery D-1")

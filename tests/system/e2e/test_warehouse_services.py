@@ -9,7 +9,7 @@ from tests.kit.program import order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-PAGE = Page("docs/how-to/warehouse.md")
+PAGE = Page("docs/how-to/external-services.md")
 POSTER = [{"sku": "POSTER-A2", "quantity": 1, "amount": 500}]
 IN_THE_US = {
     "name": "Test Customer",
@@ -42,7 +42,7 @@ def test_staff_a_logistics_provider_and_a_supplier_work_independently(program, s
     def listed():
         return [row["order_id"] for row in program.call("parcels", "list", "--json").json()]
 
-    [toml] = PAGE.blocks("toml")
+    _, toml = PAGE.blocks("toml")
     toml = toml.replace("https://logistics.example", simulator.url).replace("https://printer.example", printer.url)
     settings = f'gateway_url = "{simulator.url}"\nbreaker_minimum_calls = 3\nbreaker_open_cap_s = 2\n{toml}'
     (tmp_path / "orderwright.toml").write_text(settings, encoding="utf-8")
@@ -70,7 +70,7 @@ def test_staff_a_logistics_provider_and_a_supplier_work_independently(program, s
             lambda: len(program.call("orders", "list", "--hold", "NO_WAREHOUSE", "--json").json()) == 4, within_s=60
         )
         printer.behave(refused_pick_share=0)
-        release = PAGE.span("orderwright orders release").replace("WEB-2001", "P-0")
+        release = Page("docs/how-to/warehouse.md").span("orderwright orders release").replace("WEB-2001", "P-0")
         assert program.call(*release.split()[1:]).code == 0
         await_that(lambda: count(simulator, "captures") == 1, within_s=60)
         await_that(lambda: "Northpost NP-" in program.call("orders", "show", "P-0", "--all").out)

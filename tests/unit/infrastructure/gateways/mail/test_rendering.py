@@ -238,8 +238,9 @@ def test_template_problem_is_reported_with_file_and_line(
     assert problems(tmp_path)[0].startswith(problem)
 
 
-def test_example_template_in_the_docs_renders(write_template: Write, tmp_path: Path) -> None:
-    [text], [_, html] = MANUAL.blocks("text"), MANUAL.blocks("html")
+def test_a_template_of_the_plain_design_renders(write_template: Write, tmp_path: Path) -> None:
+    text = "Subject: {{ amount }} for you\n\nWe have refunded your order {{ order }}.\n"
+    html = '{% extends "_layout.html" %}\n{% block letter %}<p>We have sent you {{ amount }}.</p>{% endblock %}\n'
     write_template("en/refunded.txt", text)
     write_template("en/refunded.html", html)
     assert not problems(tmp_path)
