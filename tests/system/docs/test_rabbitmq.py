@@ -1,9 +1,10 @@
-"""Check the commands, settings, users and policies in `docs/operations/rabbitmq.md`."""
+"""Check the commands, settings, users and policies in `docs/operations/rabbitmq.md`, and the kombu producer."""
 
 import json
 import re
 import shlex
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from tests.kit.program import Program
 from tests.kit.servers.rabbitmq import required_script
 from tests.kit.servers.rabbitmq_cluster import RabbitCluster
 from tests.kit.waiting import await_that
+from tests.system.e2e.raw_clients import amqp_connection
 
 PAGE = Page("docs/operations/rabbitmq.md")
 
@@ -45,6 +47,28 @@ def test_every_user_and_policy_is_documented() -> None:
     assert {str(entry["name"]) for entry in definitions["policies"]} <= set(
         re.findall(r"`(orderwright-[a-z]+)`", PAGE.text)
     )
+
+
+@pytest.mark.process
+def test_the_kombu_producer_prints_the_reply_for_each_order(tmp_path: Path, database: str, rabbitmq: str) -> None:
+    guide = Page("docs/how-to/submit-orders.md")
+    guide.write_files(tmp_path)
+    (tmp_path / "producer.py").write_text(guide.blocks("python")[-1], encoding="utf-8")
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": rabbitmq}
+    program = Program(tmp_path, environment)
+    with amqp_connection(rabbitmq) as connection:  # other tests share the node
+        for queue in ("ow_orders", "ow_dead"):
+            connection.channel().queue_delete(queue)
+
+    def publish() -> str:
+        return run_script(f"{shlex.quote(sys.executable)} producer.py", tmp_path, **environment).stdout
+
+    run(program, guide.span("orderwright broker setup"))
+    with program.running("intake"):
+        assert [publish()] == guide.blocks("text")
+        orders = tmp_path / "week.jsonl"
+        orders.write_bytes(orders.read_bytes().replace(b'"total": 1485', b'"total": 1'))
+        assert publish().startswith("WEB-2001 already_known []\nWEB-2002 refused [{'field': 'total', ")
 
 
 @pytest.fixture

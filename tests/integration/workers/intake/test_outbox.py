@@ -284,7 +284,8 @@ def test_the_guide_works_through_the_cli(tmp_path, database, empty_database):
         connection.execute(program.call("migrate", "sql", "--outbox").out)
         connection.execute("CREATE TABLE baskets (id int, submitted bool)")
         names = {"connection": connection, "basket_id": 1, "order": json.loads(order_line(1))}
-        exec("\n".join(Page("docs/how-to/submit-orders.md").blocks("python")), names)
+        *examples, _producer = Page("docs/how-to/submit-orders.md").blocks("python")
+        exec("\n".join(examples), names)
         outbox.submit(connection, order_line(1, note="different"))
         with program.running("intake") as intake:
             intake.await_output("an order from the outbox was rejected")
