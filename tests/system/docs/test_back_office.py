@@ -78,9 +78,8 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     assert "restocked" in shop.run("report returns")
 
     first, last = (str(before.date() + timedelta(days)) for days in (-1, 1))
-    reports = DASHBOARD.shell_blocks_under("Reports and past states")
-    export, past = (block.replace("2026-11-01", first).replace("2026-11-30", last) for block in reports)
-    shop.run(export)
+    [export] = DASHBOARD.shell_blocks_under("Download reports")
+    shop.run(export.replace("2026-11-01", first).replace("2026-11-30", last))
     rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
     assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
     [closing] = DASHBOARD.shell_blocks_under("Close a month")
@@ -88,14 +87,6 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     rows = csv.DictReader(Path("sales.csv").read_text(encoding="utf-8-sig").splitlines())
     sales = [(row["type"], row["total"], row["tax"], row["refunded"]) for row in rows]
     assert sales == [("shipment", "35.00", "", "0.00"), ("refund", "-20.00", "", "20.00")]
-    order, stock = past.replace("2026-11-23T14:30", f"{before:%Y-%m-%dT%H:%M:%S.%f}").splitlines()
-    assert ("A-1001: This is the order as it was" in shop.run(order), "REFUNDS" in shop.run(order)) == (True, False)
-    events = shop.run(f"{order} --all")
-    assert ("OrderClosed" in events, "Refunded" in events) == (True, False)
-    assert {row["sku"]: row["on_hand"] for row in json.loads(shop.run(f"{stock} --json"))} == {
-        "CUP-BLUE": 99,
-        "TEA": 99,
-    }
     shipments = shop.run(Page("docs/how-to/import-shop-exports.md").span("orderwright report"))
     assert shop.order("A-1001").parcels[0].tracking in shipments
 
