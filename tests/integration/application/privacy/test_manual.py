@@ -3,13 +3,15 @@
 import json
 import re
 import secrets
+import subprocess
 from pathlib import Path
+from textwrap import dedent
 
 import pytest
 from psycopg.conninfo import make_conninfo
 
 from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEMA_1
-from tests.kit.docs.page import Page
+from tests.kit.docs.page import FENCE, Page
 
 PAGE = Page("docs/operations/personal-data.md")
 RELEASE_STEPS = Page("docs/operations/release-steps.md")
@@ -19,24 +21,30 @@ ENCRYPT = RELEASE_STEPS.span("orderwright customers encrypt").removeprefix("orde
 
 @pytest.fixture
 def follow(site, monkeypatch, tmp_path):
-    """Return a function that runs the commands of a section, with optional replacements in their text."""
+    """Return a function that runs a section's commands and applies its settings, with replacements in their text."""
     monkeypatch.chdir(tmp_path)
 
+    def run_command(line):
+        program, _, arguments = line.partition(" ")
+        if program != "orderwright":
+            subprocess.run(line.split(), check=True)
+            return
+        command, _, file = arguments.partition(" > ")
+        output = site.run(command).stdout
+        if file:
+            Path(file).write_text(output)
+
     def run(title, *replacements):
-        script = "".join(PAGE.shell_blocks_under(title))
+        section = PAGE.text.split(f"\n## {title}\n")[1].split("\n## ")[0]
         for old, new in replacements:
-            script = script.replace(old, new)
-        for line in script.splitlines():
-            program, _, arguments = line.partition(" #")[0].partition(" ")
-            if program == "export":
-                monkeypatch.setenv(*arguments.split("="))
-            elif program == "unset":
-                monkeypatch.delenv(arguments)
+            section = section.replace(old, new)
+        for language, block in FENCE.findall(section):
+            if language == "toml":
+                Path("orderwright.toml").write_text(dedent(block))
+                site.run("customers export c-77")  # every stage of a rotation can read the data
             else:
-                command, _, file = arguments.partition(" > ")
-                output = site.run(command).stdout
-                if file:
-                    Path(file).write_text(output)
+                for line in dedent(block).splitlines():
+                    run_command(line)
 
     return run
 
@@ -57,10 +65,12 @@ def test_export_and_erasure_work_with_a_rotated_master_key_and_a_keys_role(site,
     site.deliver(site.order("C", customer_id="c-77"), site.order("KEPT"), *guests)
     damaged = site.reject('{"customer_id": "c-77"')
     site.erase("--order EARLIER")
-    follow("Master key")
-    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY_FILE", "master_key")
-    site.run("customers export c-77", code=3)
-    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY_FILE", "new_master_key")
+    follow("Master key", ("/etc/orderwright/", ""))
+    settings = Path("orderwright.toml")
+    settings.write_text(re.sub(rf"{PAGE.span('previous_master_key_file')} = .*\n", "", settings.read_text()))
+    with monkeypatch.context() as old_key:
+        old_key.setenv("ORDERWRIGHT_MASTER_KEY_FILE", "master_key")
+        site.run("customers export c-77", code=3)
 
     writer, keys = (
         make_conninfo(site.database, user=roles + kind, password=roles + kind) for kind in ("writer", "keys")
