@@ -31,6 +31,14 @@ def test_compose_variables_are_documented() -> None:
     assert {name for name in variables if f"`{name}`" not in PAGE} == set()
 
 
+def test_a_new_installation_gets_the_current_postgres_and_no_etcd() -> None:
+    [file] = re.findall(r"(?m)^\$ cp (\S+) \.env$", PAGE)
+    variables = dict(re.findall(r"(?m)^(\w+)=(.*)$", (ROOT / file).read_text(encoding="utf-8")))
+    one_process = (ROOT / "deploy/one-process/docker-compose.yml").read_text(encoding="utf-8")
+    assert f"image: {variables['POSTGRES_IMAGE']} " in one_process
+    assert variables["COMPOSE_FILE"].split(":") == ["docker-compose.yml", "deploy/compose/without-etcd.yml"]
+
+
 def test_documented_paths_exist() -> None:
     paths = re.findall(r"`((?:deploy|tools|tests|requirements)/[\w./-]+)`", PAGE)
     assert paths
