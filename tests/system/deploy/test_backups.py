@@ -8,8 +8,9 @@ import sys
 
 import pytest
 
+from tests.kit.docs.page import Page
 from tests.kit.waiting import await_that
-from tests.system.deploy.one_server import ALARM_SCRIPT, copy_off_site, destroy, install_units, is_streamed
+from tests.system.deploy.one_server import ALARM_SCRIPT, copy_off_site, destroy, for_version, install_units, is_streamed
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 
 pytestmark = [
@@ -242,3 +243,21 @@ def test_the_off_site_copy_follows_each_backup_omits_the_keys_and_survives_an_em
     server.shell(f"rm -r {server.archive}; systemctl start orderwright-offsite", code=1)
     assert len(server.shell("ls /srv/postgresql/*/*.backup/status").split()) == 2
     assert server.shell("cat /tmp/alarms") == "orderwright-offsite.service\n"
+
+
+@pytest.mark.night
+def test_a_new_backup_disk_gets_a_full_backup_and_the_off_site_copy_keeps_the_earlier_one(server):
+    [steps] = Page("docs/operations/runbook.md").shell_blocks_under("Replace the backup disk")
+    server.add_order(1)
+    copy_off_site(server.sandbox)
+    server.shell(for_version(steps, server.version).replace("/dev/YOUR-DISK", "-t tmpfs -o size=400m,mode=755 tmpfs"))
+    await_that(lambda: "gap" in server.log() and not server.alerts(), server.log, within_s=90, interval_s=0.5)
+
+    server.add_order(2)
+    server.await_stream()
+    server.shell("systemctl start orderwright-offsite")
+    assert len(server.shell(f"ls {server.archive}/*.backup/status").split()) == 1
+    assert len(server.shell("ls /srv/postgresql/*/*.backup/status").split()) == 2
+    server.lose_database()
+    server.restore()
+    assert server.orders() == [1, 2]

@@ -79,7 +79,7 @@ TESTED = {
         "system/docs/test_one_server_operations.py",
         "system/docs/test_how_to_guides.py",
     ),
-    "docs/operations/personal-data.md": (7, "integration/application/privacy/test_manual.py"),
+    "docs/operations/personal-data.md": (6, "integration/application/privacy/test_manual.py"),
     "docs/operations/postgres.md": (
         13,
         "system/docs/test_postgres.py",
@@ -88,9 +88,10 @@ TESTED = {
     ),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (
-        7,
+        8,
         "system/docs/test_how_to_guides.py",
         "system/docs/test_one_server_operations.py",
+        "system/deploy/test_backups.py",
         "system/upgrade/test_older_dumps.py",
     ),
     "docs/operations/scaling.md": (4, "system/docs/test_projections.py", "system/docs/test_settings.py"),
