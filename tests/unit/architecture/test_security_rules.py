@@ -6,8 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.api import submission
 from orderwright.application.files import json_stream_splitter, secret_files, text_files
 from orderwright.application.submission import parse, schema, validation_errors
+from orderwright.entrypoints.web import server
+from orderwright.entrypoints.web.customer import app as customer_page
 from orderwright.infrastructure.gateways import connection, response_classification
 from orderwright.infrastructure.messaging import wakeups
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -49,6 +52,12 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
         ("Secret file", [secret_files.MAX_SECRET_BYTES]),
         ("Order or stock file", [json_stream_splitter.MAX_LINE_BYTES]),
         ("CSV line", [text_files.MAX_LINE_LENGTH]),
+        ("Body, if the process serves the API", [submission.MAX_REQUEST_BYTES]),
+        ("Body in other processes", [server.MAX_BODY_BYTES, customer_page.MAX_FORM_BYTES]),
+        ("URL and headers", [server.MAX_HEADER_BYTES]),
+        ("Concurrent requests", [server.BATCHED_THREADS, server.THREADS]),
+        ("Waiting requests", [server.MAX_QUEUED, int(server.QUEUE_TIMEOUT_S), int(server.STALL_TIMEOUT_S)]),
+        ("Connections per process", [server.MAX_CONNECTIONS]),
     ],
 )
 def test_documented_limits_match_the_code(label: str, limits: list[int]) -> None:
