@@ -79,7 +79,7 @@ TESTED = {
         "system/docs/test_one_server_operations.py",
         "system/docs/test_how_to_guides.py",
     ),
-    "docs/operations/personal-data.md": (6, "integration/application/privacy/test_manual.py"),
+    "docs/operations/personal-data.md": (7, "integration/application/privacy/test_manual.py"),
     "docs/operations/postgres.md": (
         13,
         "system/docs/test_postgres.py",
