@@ -70,6 +70,22 @@ def shop(request, orderwright_settings, tmp_path):  # noqa: F811
         yield DocumentedPipeline(pipeline, shell)
 
 
+def test_past_states_show_an_order_before_its_refund_and_the_stock_at_the_end_of_a_day(shop):
+    shop.submit("A-1001")
+    before = datetime.now(UTC)
+    shop.run(*RETURNS.shell_blocks_under("Take goods back"))
+    assert shop.order("A-1001").refunded == 2000
+
+    [past] = Page("docs/how-to/replay-events.md").shell_blocks_under("Read a past state")
+    past = past.replace("2026-11-30", str(before.date() + timedelta(1)))
+    order, stock = past.replace("2026-11-23T14:30", f"{before:%Y-%m-%dT%H:%M:%S.%f}").splitlines()
+    assert ("A-1001: This is the order as it was" in shop.run(order), "REFUNDS" in shop.run(order)) == (True, False)
+    events = shop.run(f"{order} --all")
+    assert ("OrderClosed" in events, "Refunded" in events) == (True, False)
+    on_hand = {row["sku"]: row["on_hand"] for row in json.loads(shop.run(f"{stock} --json"))}
+    assert on_hand == {"CUP-BLUE": 99, "TEA": 99}
+
+
 def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     shop.submit("A-1001")
     before = datetime.now(UTC)

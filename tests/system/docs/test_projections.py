@@ -1,6 +1,7 @@
-"""Run the projection examples of `docs/operations/scaling.md` against a populated database."""
+"""Run the projection examples of the scaling and replay guides against a populated database."""
 
 import re
+import shlex
 from pathlib import Path
 
 import psycopg
@@ -15,6 +16,8 @@ from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import execute
 
 PAGE = Page("docs/operations/scaling.md")
+REPLAY = Page("docs/how-to/replay-events.md")
+TABLES = Page("docs/reference/tables.md")
 
 
 @pytest.mark.process
@@ -22,10 +25,15 @@ def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: st
     store_events(database, generate_history(91, 100).appended)
     with command_runner(tmp_path, database) as shell:
         shell.run("orderwright replay")
+        [rebuild] = REPLAY.shell_blocks_under("Rebuild read models")
+        *commands, verification = rebuild.splitlines()
+        shell.run("\n".join(commands))
+        code, *output = shell.call(*shlex.split(verification, comments=True)[1:])
+        assert (code, REPLAY.span("all rows") in "".join(output)) == (0, True)
         with shell.assert_state_restored():
             shell.run("".join(PAGE.shell_blocks_under("Operating projections and relays")))
     assert verify(database) == []
-    query = f"SELECT {PAGE.span('min(')} FROM {PAGE.span('checkpoints')} WHERE model = 'order_summary'"
+    query = f"SELECT {TABLES.span('min(')} FROM {TABLES.span('checkpoints')} WHERE model = 'order_summary'"
     assert execute(database, query) == [(status(database)[0].position,)]
 
 
@@ -36,7 +44,7 @@ def test_every_projection_state_is_documented() -> None:
 
 
 def test_every_built_in_table_and_column_is_documented() -> None:
-    text = Page("docs/reference/tables.md").text
+    text = TABLES.text
     for table in (table for model in READ_MODELS.values() for table in model.tables):
         (section,) = re.findall(rf"(?m)^## {table.name}\n[^#]+|^\| `{table.name}`.*", text)
         assert set(table.columns) <= set(re.findall(r"`(\w+)`", section))
@@ -44,7 +52,7 @@ def test_every_built_in_table_and_column_is_documented() -> None:
 
 def test_the_documented_sql_function_decodes_ids(database: str) -> None:
     with psycopg.connect(database) as connection:
-        connection.execute(*Page("docs/reference/tables.md").blocks("sql"))
+        connection.execute(*TABLES.blocks("sql"))
         for text in ("CUP-RED", "#1001", "Größe 5/%41+"):
             assert connection.execute("SELECT url_decode(%s)", [encode_id(text)]).fetchone() == (text,)
 

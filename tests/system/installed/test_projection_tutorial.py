@@ -19,7 +19,10 @@ from tests.kit.waiting import await_that
 from tests.system.installed.environment import Environment
 
 PAGE = Page("docs/how-to/event-feed.md")
-PAGE.text = PAGE.text.split("\n## Write your own projection\n")[1].replace("\n### ", "\n## ")
+PAGE.text = (
+    PAGE.text.split("\n## Write your own projection\n")[1]
+    + Page("docs/how-to/replay-events.md").text.split("\n## Change a projection\n")[1]
+).replace("\n### ", "\n## ")
 ORDER = json.loads(Page("docs/tutorial.md").blocks("json")[0])
 CAPTURED = "SELECT coalesce(sum((data #>> '{amount,amount}')::int), 0) FROM events WHERE type = 'Captured'"
 REVENUE_FACTOR = f"""SELECT net / ({CAPTURED}
@@ -70,7 +73,7 @@ def test_write_replay_diff_switch_and_roll_back(installed: Environment, database
     ):
         follow("Run it")
         execute(database, *PAGE.blocks("sql"))
-        live, new = re.findall(r"net: (\d+) -> (\d+)", follow("Change it"))[0]
+        live, new = re.findall(r"net: (\d+) -> (\d+)", follow("Build and compare"))[0]
         assert int(new) == 2 * int(live)
         assert execute(database, REVENUE_FACTOR) == [(1,)]
         follow("Switch")
