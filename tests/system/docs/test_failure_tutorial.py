@@ -6,11 +6,13 @@ import sys
 import pytest
 
 from tests.kit.docs.page import FENCE, Page, run_script
+from tests.kit.paths import ROOT
 from tests.kit.servers.etcd import require_etcd
 from tests.kit.servers.ports import reserve_ports
 from tests.kit.servers.rabbitmq import required_script
 
 PAGE = Page("docs/failure-tutorial.md")
+FUNCTIONS = "examples/failure_tutorial.sh"
 PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=_PORT=)|(?<=--port ))\d{4,5}")
 END_OF_BLOCK = "end-of-block"
 
@@ -20,11 +22,13 @@ END_OF_BLOCK = "end-of-block"
 def test_each_technique_fails_and_recovers_as_printed(tmp_path):
     required_script()
     require_etcd()
-    *steps, (clean_up, _) = steps_of(with_free_ports(PAGE.text))
+    page, functions = with_free_ports(PAGE.text, (ROOT / FUNCTIONS).read_text(encoding="utf-8"))
+    (tmp_path / FUNCTIONS).parent.mkdir()
+    (tmp_path / FUNCTIONS).write_text(functions, encoding="utf-8")
+    *steps, (clean_up, _) = steps_of(page)
     script = [
         'exec 2>&1; PATH="$VIRTUAL_ENV/bin:$PATH"',
-        f"clean_up() {{\n{clean_up}}}",
-        "trap '(($? == 0)) || tail -n 3 *.log; clean_up' EXIT",
+        f"trap '(($? == 0)) || tail -n 3 *.log; {clean_up}' EXIT",
         *(f"{commands}echo {END_OF_BLOCK}" for commands, _ in steps),
     ]
     result = run_script("\n".join(script), tmp_path, within_s=900, VIRTUAL_ENV=sys.prefix)
@@ -41,10 +45,10 @@ def test_an_excerpt_matches_only_whole_lines():
     assert missing_lines("CUP  ... 95\nexit code 1", " CUP   MAIN  95\nexit code 12") == ["exit code 1"]
 
 
-def with_free_ports(text):
-    printed = set(PORT.findall(text))
+def with_free_ports(*texts):
+    printed = set(PORT.findall("\n".join(texts)))
     free = dict(zip(printed, reserve_ports(len(printed)), strict=True))
-    return PORT.sub(lambda port: str(free[port[0]]), text)
+    return [PORT.sub(lambda port: str(free[port[0]]), text) for text in texts]
 
 
 def steps_of(text):
