@@ -46,7 +46,8 @@ class Page:
 
     def shell_blocks_under(self, title: str) -> list[str]:
         """Return the shell blocks under this heading."""
-        text = self.text.split(f"\n## {title}\n")[1].split("\n## ")[0]
+        heading = re.search(rf"\n(##+) {re.escape(title)}\n", self.text)
+        text = re.split(rf"\n#{{2,{len(heading[1])}}} ", self.text[heading.end() :])[0]
         blocks = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
         assert blocks, f"no shell blocks under {title}"
         return blocks
