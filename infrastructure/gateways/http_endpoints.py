@@ -95,7 +95,7 @@ class StatusLookup(Query[M]):
         return parse_status_lookup(self.get(pool, key), self.response_type)
 
 
-ASSESS = Mutation("Check the order of an order", "/risk/assessments", requests.Assess, responses.ASSESSED)
+ASSESS = Mutation("Assess the fraud risk of an order", "/risk/assessments", requests.Assess, responses.ASSESSED)
 
 AUTHORIZE = Mutation("Authorize a payment", "/payments/authorizations", requests.Authorize, responses.AUTHORIZED)
 CAPTURE = Mutation("Capture an authorized payment", "/payments/captures", requests.Capture, responses.CAPTURED)

@@ -23,7 +23,7 @@ Tracking = Annotated[str, Field(description="Tracking number of the label")]
 
 
 class Assess(TypedDict):
-    """Request to check the order of an order."""
+    """Request to assess the fraud risk of an order."""
 
     order_id: OrderId
     customer_id: CustomerId
