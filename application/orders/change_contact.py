@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.email_addresses import mailbox
 from orderwright.application.ports.encryption import CustomerKey, KeyStore
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.order_update_validation import parse_contact
@@ -43,6 +44,8 @@ class ChangeContact(OrderCommand):
         if not self._values():
             raise CommandRefused("specify a new email address, a new phone number or both", field="email")
         checked: dict[str, object] = {name: parse_contact(text, name) for name, text in self._values().items()}
+        if checked.get("email") and mailbox(str(checked["email"])) is None:
+            raise CommandRefused("must be an email address such as name@example.com; check for a typo", field="email")
         return checked | {"note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:

@@ -1,9 +1,4 @@
-"""Parse the addresses of an email and build its MIME message.
-
-The parser is strict, so that a malformed address cannot cause an email to go to the wrong person.
-
-This module encodes non-ASCII domain names with the IDNA 2008 standard. It avoids Python's built-in IDNA 2003 codec,
-which would change `straße.example` to a different domain, `strasse.example`.
+"""Parse the sender of an email and build its MIME message.
 
 The Message-ID header contains a hash of the email's idempotency key. A resent email therefore has the same Message-ID,
 which lets mail servers and clients detect the duplicate. Some mail servers overwrite the Message-ID, so the
@@ -11,7 +6,6 @@ which lets mail servers and clients detect the duplicate. Some mail servers over
 """
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.header import Header
@@ -20,29 +14,15 @@ from email.message import EmailMessage
 from email.policy import SMTP, SMTPUTF8
 from hashlib import sha256
 
-import idna
-
+from orderwright.application.email_addresses import Mailbox, mailbox
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.mail.rendering import LOGO_CONTENT_ID, RenderedEmail
 
-_LOCAL_PART = re.compile(r"""[^\s@<>()\[\]\\,;:"\x00-\x1f\x7f]{1,64}""")
-_DOMAIN = re.compile(r"[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*")
 _NAME_AND_ADDRESS = re.compile(r"(.*)<([^<>]*)>", re.DOTALL)
 
 LABEL_EXTENSIONS = {"application/pdf": "pdf", "image/png": "png", "image/svg+xml": "svg"}
 """The label formats that a customer can print without a label printer."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Mailbox:
-    """An email address. `domain` is ASCII; `local_part` may contain non-ASCII characters."""
-
-    local_part: str
-    domain: str
-
-    def __str__(self) -> str:
-        return f"{self.local_part}@{self.domain}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,17 +31,6 @@ class Sender:
 
     name: str
     mailbox: Mailbox
-
-
-def mailbox(text: str) -> Mailbox | None:
-    """Parse a bare email address. Return None if it is invalid."""
-    local_part, _, domain = text.strip().rpartition("@")
-    if not domain.isascii():
-        with suppress(idna.IDNAError):  # an invalid domain stays unchanged and fails the next check
-            domain = idna.encode(domain, uts46=True).decode()
-    if not _LOCAL_PART.fullmatch(local_part) or not _DOMAIN.fullmatch(domain):
-        return None
-    return Mailbox(local_part=local_part, domain=domain)
 
 
 def parse_sender(text: str) -> Sender:

@@ -17,6 +17,7 @@ from datetime import datetime, timedelta, tzinfo
 
 from msgspec.structs import replace
 
+from orderwright.application.email_addresses import mailbox
 from orderwright.application.payments.payment_link import payment_link
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.translations.catalogs import ENGLISH, load_catalogs
@@ -28,7 +29,7 @@ from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, Notif
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
+from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, SmtpPool, mail_server
 from orderwright.infrastructure.gateways.mail.template_files import template_files

@@ -179,6 +179,18 @@ def test_invalid_details_are_refused(values):
         c.ChangeContact("o1", **values)
 
 
+@pytest.mark.parametrize("email", ["ada@example,com", "ada@example..com", "ada@example.com.", "<ada@example.com>"])
+def test_an_email_address_that_the_mailer_would_refuse_is_refused(email):
+    with pytest.raises(CommandRefused, match="name@example.com") as refusal:
+        c.ChangeContact("o1", email=email)
+    assert refusal.value.field == "email"
+
+
+@pytest.mark.parametrize("email", ["", "ada@localhost", "jörg+1@straße.example"])
+def test_an_email_address_that_the_mailer_accepts_is_accepted(email):
+    assert c.ChangeContact("o1", email=email).email == email
+
+
 def test_an_address_change_says_that_a_pickup_stays_one(shop):
     shop.order(CUP, service="pick-up")
     result = shop.do(c.ChangeAddress("o1", address=c.Address(**BERLIN | {"street": "Torstraße 2"})))

@@ -16,12 +16,13 @@ import pytest
 from msgspec import structs
 from pydantic import SecretStr
 
+from orderwright.application.email_addresses import Mailbox
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways.mail.message import Mailbox, compose, parse_sender
+from orderwright.infrastructure.gateways.mail.message import compose, parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier, smtp_notifier
 from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, SmtpPool, mail_server, open_session

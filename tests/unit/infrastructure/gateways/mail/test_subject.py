@@ -5,7 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.infrastructure.gateways.mail.message import Mailbox, Sender, compose
+from orderwright.application.email_addresses import Mailbox
+from orderwright.infrastructure.gateways.mail.message import Sender, compose
 
 
 @pytest.mark.parametrize("recipient", ["ada", "zoë"])
