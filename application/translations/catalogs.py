@@ -1,11 +1,11 @@
 """Look up the texts of the emails, the customer's page and the packing slip.
 
 A text comes from the order's language, or else the shop's language, or else English. Within a language, the shop's
-catalog comes before the built-in one. A broken catalog never stops an email or a slip: its texts fall back, and
-`doctor` reports it.
+catalog comes before the built-in one. The shop's only catalog of a language usually serves all its regions. A broken
+catalog never stops an email or a slip: its texts fall back, and `doctor` reports it.
 """
 
-from collections import ChainMap
+from collections import ChainMap, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -13,6 +13,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from babel import Locale
+from babel.core import get_global, parse_locale
 
 from orderwright.application.diagnostics.lazy_logger import get_logger
 from orderwright.application.files.file_problem import FileProblem
@@ -24,6 +25,8 @@ from orderwright.application.translations.po_file import Texts, Translation, rea
 log = get_logger()
 
 ENGLISH = "en"
+_SYNONYMS = {"nb": "no", "no": "nb"}
+"""Shops use both tags for Norwegian Bokmål."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,7 +95,7 @@ def load_catalogs(settings: Settings) -> Catalogs:
     own, problems = read_directory(settings.customer_translations)
     for problem in problems:
         log.warning("a catalog has an error, so texts fall back", reason=str(problem))
-    return Catalogs(language=settings.mail_language, own=own)
+    return Catalogs(language=settings.mail_language, own={**_only_catalogs(own), **own})
 
 
 def read_directory(directory: Path | None) -> tuple[dict[str, Texts], list[FileProblem]]:
@@ -109,6 +112,29 @@ def read_directory(directory: Path | None) -> tuple[dict[str, Texts], list[FileP
             problems += file_problems
             languages[language_fallbacks(path.stem)[0]] = texts
     return languages, problems
+
+
+def _only_catalogs(own: Mapping[str, Texts]) -> dict[str, Texts]:
+    """Return the texts of each language that has only one catalog, such as `it-it` for `it`."""
+    by_language = defaultdict[str, list[str]](list)
+    for tag in own:
+        by_language[language_fallbacks(tag)[-1]].append(tag)
+    only = {language: own[tag] for language, (tag, *others) in by_language.items() if not others and _is_general(tag)}
+    return only | {other: only[tag] for tag, other in _SYNONYMS.items() if tag in only and other not in by_language}
+
+
+def _is_general(tag: str) -> bool:
+    """Return whether a catalog can serve its whole language.
+
+    `zh-tw` cannot, because it has another script. `de-ch` cannot, because it adapts the built-in texts to one region.
+    """
+    known = locale(tag)
+    if known is None:
+        return False
+    _, region, script, *_ = parse_locale(get_global("likely_subtags").get(known.language, known.language))
+    if known.language in builtin_texts():
+        return tag == f"{known.language}-{region}".lower()
+    return known.script in {None, script}
 
 
 def _read_file(path: Path) -> tuple[Texts, list[FileProblem]]:

@@ -57,6 +57,29 @@ def test_two_forms_suffice_in_a_language_that_has_another_for_millions(tmp_path,
     assert [t("email_more", count=count).split()[1] for count in (1, 2, 1_000_000)] == ["inny", "inne", "inne"]
 
 
+@pytest.mark.parametrize(
+    ("names", "language", "is_used"),
+    [
+        ("it_IT", "it", True),
+        ("it_IT", "it-CH", True),
+        ("de_DE", "de", True),
+        ("de_CH", "de", False),
+        ("pt_PT", "pt", True),
+        ("nb", "no", True),
+        ("nb_NO", "no-NO", True),
+        ("no", "nb", True),
+        ("zh_CN", "zh", True),
+        ("zh_TW", "zh-CN", False),
+        ("sr-Latn", "sr", False),
+        ("pt_BR pt_PT", "pt", False),
+    ],
+)
+def test_the_only_catalog_of_a_language_serves_all_its_regions(tmp_path, names, language, is_used):
+    for name in names.split():
+        settings = settings_with(tmp_path, f"{name}.po", ORDER)
+    assert (load_catalogs(settings).translator(language)("order", order="1") == "Ordine 1") == is_used
+
+
 def test_a_missing_or_fuzzy_text_comes_from_the_shop_s_language(tmp_path):
     text = ORDER + '\n#, fuzzy\nmsgctxt "total"\nmsgid "Total"\nmsgstr "Totale"\n'
     t = load_catalogs(settings_with(tmp_path, "it.po", text, mail_language="de")).translator("it-CH")
