@@ -97,11 +97,16 @@ class DeliveryRow:
 
 
 class PeriodTotal(NamedTuple):
-    """A period's orders in one currency. `revenue` omits cancelled orders, and is None if there are no others."""
+    """A period's orders in one currency.
+
+    `revenue` covers the orders without cancelled units, and is None if there are none. The read model lacks the price
+    of cancelled units, so `partly_cancelled` lists the orders whose current total is still to be added.
+    """
 
     currency: str
     orders: int
     revenue: int | None
+    partly_cancelled: Sequence[str] = ()
 
 
 class Rate(NamedTuple):

@@ -1,17 +1,24 @@
 """Query the figures of the shop's day and its trend. The query time depends on recent and open orders, not on all."""
 
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from itertools import pairwise
 
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.loaded_order import view_of
+from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.query_interface import PeriodTotal, ReadModelRouter
 from orderwright.application.shipping.pick_list_pages import PickListFilter, PickListPages
 from orderwright.application.time_input import start_of_day
+from orderwright.domain.process.payments.capture_amounts import gross_value, units_not_cancelled
+from orderwright.domain.streams import order_stream, require_order_id
 from orderwright.domain.values import Money
 
 TREND_DAYS = 14
 HISTORY_REFRESH_MINUTES = 10
+ORDERS_PER_READ = 500
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,7 +37,7 @@ class Trend:
 class ShopDay:
     """The orders placed on `day`, and the open work of any day.
 
-    `revenue` has one amount per currency: the totals of the day's orders, except those that were cancelled completely.
+    `revenue` has one amount per currency: the current totals of the day's orders, which omit cancelled units.
     """
 
     day: date
@@ -45,16 +52,23 @@ class ShopDay:
 History = list[list[PeriodTotal]]
 
 
-def history(models: ReadModelRouter, zone: tzinfo, now: datetime) -> History:
+def history(models: ReadModelRouter, store: EventReader, zone: tzinfo, now: datetime) -> History:
     """Return the totals of the period before the trend, then those of each day of the trend except today."""
     starts = [start_of_day(day, zone) for day in _trend_days(now.date())]
     length = timedelta(days=TREND_DAYS)
     periods = [(start_of_day(now.date() - 2 * length + timedelta(days=1), zone), now - length), *pairwise(starts)]
-    return models.query(lambda read: [read.period_totals(*period) for period in periods], models=["order_summary"])
+    totals = models.query(lambda read: [read.period_totals(*period) for period in periods], models=["order_summary"])
+    return [_with_partly_cancelled(store, rows) for rows in totals]
 
 
 def shop_day(
-    models: ReadModelRouter, pick_list: PickListPages, now: datetime, zone: tzinfo, past: Callable[[datetime], History]
+    models: ReadModelRouter,
+    store: EventReader,
+    pick_list: PickListPages,
+    now: datetime,
+    zone: tzinfo,
+    *,
+    past: Callable[[datetime], History],
 ) -> ShopDay:
     """Return the figures of the day in `zone` that contains `now`. `past` is `history`, cached by its argument."""
     local = now.astimezone(zone)
@@ -65,6 +79,7 @@ def shop_day(
     totals, backorders = models.query(
         lambda read: (read.period_totals(start, end), read.count_backordered()), models=["order_summary"]
     )
+    totals = _with_partly_cancelled(store, totals)
     to_ship, late = pick_list.counts(PickListFilter(), PickListFilter(due_before=now))
     return ShopDay(
         day=day,
@@ -75,6 +90,27 @@ def shop_day(
         backorders=backorders,
         trends=_trends(dict(zip(_trend_days(day), [*days, totals], strict=True)), earlier),
     )
+
+
+def _with_partly_cancelled(store: EventReader, rows: Sequence[PeriodTotal]) -> list[PeriodTotal]:
+    """Add the current totals of the partly cancelled orders to the revenue."""
+    return [
+        PeriodTotal(row.currency, row.orders, sum(_current_totals(store, row.partly_cancelled), row.revenue or 0))
+        if row.partly_cancelled
+        else row
+        for row in rows
+    ]
+
+
+def _current_totals(store: EventReader, order_ids: Sequence[str]) -> Iterator[int]:
+    """Yield the price of what each order still contains. Only the order's own stream affects it."""
+    for batch in batches(order_ids, ORDERS_PER_READ):
+        histories = defaultdict[str, list[RecordedEvent]](list)
+        for recorded in store.read({order_stream(order_id): 0 for order_id in batch}):
+            histories[require_order_id(recorded.stream)].append(recorded)
+        for order_id, events in histories.items():
+            view = view_of(order_id, events)
+            yield gross_value(view.placed, units_not_cancelled(view))
 
 
 def _trend_days(today: date) -> list[date]:

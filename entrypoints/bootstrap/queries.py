@@ -181,15 +181,16 @@ class Queries:
     def shop_day(self) -> "ShopDay":
         from orderwright.application.reports.shop_day import shop_day
 
-        models = self._storage.read_models()
-        return shop_day(models, self.pick_list_pages, self.now(), self._settings.zone, self._shop_history)
+        models, store = self._storage.read_models(), self._storage.store()
+        return shop_day(models, store, self.pick_list_pages, self.now(), self._settings.zone, past=self._shop_history)
 
     @property
     @once
     def _shop_history(self) -> "Callable[[datetime], History]":
         from orderwright.application.reports.shop_day import history
 
-        return lru_cache(maxsize=1)(partial(history, self._storage.read_models(), self._settings.zone))
+        models, store = self._storage.read_models(), self._storage.store()
+        return lru_cache(maxsize=1)(partial(history, models, store, self._settings.zone))
 
     @property
     @once

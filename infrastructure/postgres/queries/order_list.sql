@@ -108,7 +108,8 @@ WHERE s.order_id = ANY (ARRAY(
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
 -- name: period_totals
-SELECT s.currency, count(*), (sum(s.total) FILTER (WHERE s.fulfillment <> 'cancelled'))::bigint
+SELECT s.currency, count(*), (sum(s.total) FILTER (WHERE s.units_cancelled = 0))::bigint,
+    coalesce(array_agg(s.order_id) FILTER (WHERE s.units_cancelled > 0 AND s.fulfillment <> 'cancelled'), '{{}}')
 FROM order_summary_v1 s WHERE {conditions}
 GROUP BY s.currency ORDER BY 2 DESC, 1
 

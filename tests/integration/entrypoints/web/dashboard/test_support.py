@@ -99,6 +99,18 @@ def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_da
     assert "must be a currency code" in admin.page("/orders?revenue=%00", 409).text
 
 
+def test_revenue_omits_the_cancelled_units_of_an_order(shop, database, admin):
+    shop.place("whole", "partial")
+    shop.handler.execute(commands.CancelOrder("partial", lines={1: 1}), actor="staff")
+    shop.worker()
+    drive(shop, lambda: shop.view("partial").order.cancelled, wake_ready_jobs=True)
+    catch_up(database)
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = now() - interval '2 days' WHERE order_id = 'whole'")
+    page = " ".join(admin.page("/attention").text.split())
+    assert "Revenue €41.65" in page
+    assert "Revenue in EUR €86.64" in page
+
+
 def test_the_trend_compares_two_weeks_by_the_shops_days_and_keeps_currencies_apart(
     shop, database, make_dashboard, monkeypatch
 ):
