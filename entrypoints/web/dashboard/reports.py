@@ -1,4 +1,4 @@
-"""The reports page and its CSV downloads."""
+"""The reports page, with the totals of the sales report, and its CSV downloads."""
 
 from codecs import BOM_UTF8
 from collections.abc import Iterable, Sequence
@@ -9,14 +9,19 @@ from werkzeug import Response
 from orderwright.application.files.csv_export import csv_chunks
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.period_reports import REPORTS
+from orderwright.application.reports.sales_summary import Limit, summarize_sales
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 
+OPENING_LIMIT = Limit(events=1_000, seconds=2)
+REQUESTED_LIMIT = Limit(events=20_000, seconds=20)
+"""The limit after the user has chosen "Show totals"."""
+
 
 def index(context: RequestContext) -> Page | Response:
-    """Show the form, or download the report that the `report` parameter names."""
+    """Show the period's totals, or download the report that the `report` parameter names."""
     runtime, name = context.runtime, context.query_param("report") or ""
     zone, now = runtime.settings.zone, runtime.queries.now()
     data = {"reports": REPORTS, "default": Period.parse(None, None, zone, now), "submitted": context.request.args}
@@ -27,7 +32,13 @@ def index(context: RequestContext) -> Page | Response:
     if report := REPORTS.get(name):
         rows = report.rows(runtime.queries.event_log, period)
         return csv_download(f"{name}_{period.first}_{period.last}.csv", report.columns, rows)
-    return Page("reports.html", data, 404 if name else 200)
+    if name:
+        return Page("reports.html", data, 404)
+    is_requested = bool(context.query_param("totals"))
+    limit = REQUESTED_LIMIT if is_requested else OPENING_LIMIT
+    summaries = summarize_sales(runtime.queries.event_log, period, limit, now)
+    totals = {"period": period, "summaries": summaries, "limit": limit, "is_requested": is_requested}
+    return Page("reports.html", {**data, **totals})
 
 
 def csv_download(filename: str, columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Response:

@@ -1,0 +1,100 @@
+"""Add up the rows of the sales report, per currency and per means of payment."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from decimal import Decimal
+from time import monotonic
+from typing import NamedTuple
+
+from orderwright.application.feed.reader import read_pages, type_names
+from orderwright.application.ports.event_feed import EventFilter
+from orderwright.application.queries.point_in_time import HistoryStore
+from orderwright.application.reports.period import Period
+from orderwright.application.reports.sales import SalesRow, sales_rows
+from orderwright.application.reports.sales_journal import SALES_EVENTS
+from orderwright.domain.currencies import EXPONENTS
+
+
+class Limit(NamedTuple):
+    """How many of the events that can cause a row a summary may cover, and how long it may take."""
+
+    events: int
+    seconds: int
+
+
+@dataclass(slots=True)
+class Sums:
+    """The sums of some rows in one currency, in minor units.
+
+    `sales` is the `total` of the shipments and replacements, and `refunds` that of all other rows, so it is usually
+    negative. `returned` is `refunded + repaid + charged_back`. The other fields are the columns of the same name.
+    """
+
+    sales: int = 0
+    refunds: int = 0
+    tax: int = 0
+    tax_unknown_for: int = 0
+    paid_elsewhere: int = 0
+    returned: int = 0
+
+    @property
+    def net(self) -> int:
+        return self.sales + self.refunds
+
+    def add(self, row: SalesRow) -> None:
+        def minor(amount: Decimal | None) -> int:
+            return int(amount.scaleb(EXPONENTS.get(row.currency, 2))) if amount else 0
+
+        if row.type in {"shipment", "replacement"}:
+            self.sales += minor(row.total)
+        else:
+            self.refunds += minor(row.total)
+        self.tax += minor(row.tax)
+        self.tax_unknown_for += minor(row.tax_unknown_for)
+        self.paid_elsewhere += minor(row.paid_elsewhere)
+        self.returned += minor(row.refunded + row.repaid + row.charged_back)
+
+
+@dataclass(frozen=True, slots=True)
+class CurrencySummary:
+    """The sums of one currency's rows, in all and by their `payment_method`."""
+
+    total: Sums = field(default_factory=Sums)
+    by_method: defaultdict[str, Sums] = field(default_factory=lambda: defaultdict(Sums))
+
+
+def summarize_sales(
+    store: HistoryStore, period: Period, limit: Limit, now: datetime
+) -> dict[str, CurrencySummary] | None:
+    """Return the period's sums by currency, or None if it exceeds `limit`. The rows are not kept in memory."""
+    deadline = monotonic() + limit.seconds
+    if any(count > limit.events or monotonic() > deadline for count in _count_events(store, period, now)):
+        return None
+    summaries = defaultdict[str, CurrencySummary](CurrencySummary)
+    for row in sales_rows(store, period):
+        if monotonic() > deadline:
+            return None
+        summaries[row.currency].total.add(row)
+        summaries[row.currency].by_method[row.payment_method].add(row)
+    return dict(sorted(summaries.items()))
+
+
+def _count_events(store: HistoryStore, period: Period, now: datetime) -> Iterator[int]:
+    """Yield the running count of the period's events, which is much quicker to get than its rows.
+
+    The feed first scans an index for the whole time range, so the count goes backward in ranges that double.
+    """
+    count, until, length = 0, period.end, timedelta(hours=1)
+    while True:
+        latest = min(until, now)
+        since = latest - length if latest - period.start > length else period.start
+        for page in read_pages(
+            store.open_feed(), EventFilter(types=type_names(SALES_EVENTS), since=since, until=until)
+        ):
+            count += len(page.events)
+            yield count
+        if since == period.start:
+            return
+        until, length = since - timedelta.resolution, 2 * length
