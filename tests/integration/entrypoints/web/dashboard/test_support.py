@@ -4,8 +4,10 @@ import re
 from datetime import datetime, timedelta
 
 from orderwright import Client, commands
+from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.time_input import start_of_day
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process import Policy
 from tests.kit.corpus import document
 from tests.kit.orders import CUPS, POT
@@ -145,6 +147,17 @@ def test_the_trend_compares_two_weeks_by_the_shops_days_and_keeps_currencies_apa
     shop.store.sql("UPDATE order_summary_v1 SET placed_at = '2026-11-03 12:00Z' WHERE order_id = 'first'")
     by_day = list(queries.shop_day().trends[0].by_day.values())
     assert (by_day[0], by_day[-1]) == (1, 2)  # past days come from the cache, and today does not
+
+
+def test_the_repayment_form_warns_against_paying_what_the_shop_may_have_refunded(shop, admin):
+    shop.place("imported", "direct", settled=(SettledElsewhere(by="PayPal", amount=4499),))
+    shop.handler.execute(FlagShopChange("imported", change="refunded", revision="r1"), actor="import")
+    shop.worker()
+    for order_id in ("imported", "direct"):
+        shop.handler.execute(commands.CancelOrder(order_id), actor="staff")
+    drive(shop, lambda: shop.closed("imported", "direct"), wake_ready_jobs=True)
+    assert "do not pay it again" in admin.page("/settle/imported?item=outside-4499").text
+    assert "do not pay it again" not in admin.page("/settle/direct?item=outside-4499").text
 
 
 def test_an_order_is_described_in_shop_words(shop, admin):
