@@ -21,7 +21,7 @@ Name = Annotated[
 SCOPE_HELP = f"permission to give the API token (repeatable): {', '.join(Scope)}"
 
 
-@command(app, "create")
+@command(app, "create", example="tokens create shop --scope submit --scope read")
 def create(
     cli: Cli, name: Name, scopes: Annotated[list[Scope], typer.Option("--scope", metavar="SCOPE", help=SCOPE_HELP)]
 ) -> None:

@@ -212,7 +212,7 @@ def group(name: str, description: str) -> typer.Typer:
     return subcommands
 
 
-def command(
+def command(  # noqa: PLR0913 - the extra arguments are optional
     app: typer.Typer,
     name: str,
     *,
@@ -220,11 +220,13 @@ def command(
     options: Mapping[str, Any] | None = None,
     settings: Mapping[str, Any] | None = None,
     context: dict[str, Any] | None = None,
+    example: str = "",
 ) -> Callable[[CommandFunction], CommandFunction]:
     """Register a function as a CLI command.
 
     `data` adds --output and --json. `options` adds options whose values become the `Cli` fields of the same names.
     `settings` adds options that override settings. `context` is passed to Typer as `context_settings`.
+    `example` is a command line without the program's name, which ends the help.
 
     A parameter whose type is a dataclass is a group of options. Each field of the dataclass declares one option.
     """
@@ -232,7 +234,8 @@ def command(
     def register(function: CommandFunction) -> CommandFunction:
         # Typer keeps a docstring's line breaks, which makes the help ragged on a narrower terminal.
         description = re.sub(r"(?<=\S)\n(?=\S)", " ", inspect.getdoc(function) or "")
-        app.command(name, cls=Command, help=description, context_settings=context)(
+        epilog = f"Example: `orderwright {example}`" if example else None
+        app.command(name, cls=Command, help=description, epilog=epilog, context_settings=context)(
             _with_shared_options(
                 function, options or {}, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS}
             )

@@ -8,7 +8,7 @@ import typer
 
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 
-config = group("config", "Show the startup configuration.")
+config = group("config", "Show the startup configuration. For live settings, use `settings`.")
 schemas = group("schemas", "Export JSON Schemas of orders and events. Works offline.")
 
 

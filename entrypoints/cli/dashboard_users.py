@@ -27,7 +27,7 @@ RoleOption = Annotated[Role, typer.Option("--role", help=ROLE_HELP)]
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}")
 
 
-@command(app, "add")
+@command(app, "add", example="users add ada --role administer")
 def add(
     cli: Cli,
     name: Name,

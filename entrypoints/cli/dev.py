@@ -51,7 +51,7 @@ SAMPLE_ORDER = {
 }
 
 
-@command(app, "dev")
+@command(app, "dev", example="dev --workers 2")
 def dev(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=64)] = 2,
@@ -88,6 +88,8 @@ def dev(  # noqa: PLR0913 - one parameter per option
     Unlike in production, outgoing webhooks can be sent to localhost, and `show_personal_data` is on by default.
     With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL, and the
     customer's page on its own port.
+
+    In production, use `run`.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory, record_dev_database

@@ -100,9 +100,14 @@ class _Action:
     selects_discarded: bool = False
 
 
-@command(app, "retry", data=True)
+@command(
+    app, "retry", data=True, example="dlq retry --all-matching reason~timeout --reason 'outage resolved' --dry-run"
+)
 def retry(cli: Cli, options: BulkOptions) -> int:
-    """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
+    """Retry dead letters: requeue failed jobs, and republish messages to their original queues.
+
+    To rebuild read models from the event log, use `replay`.
+    """
     if options.dry_run:
         return _preview_retry(cli, options)
     action = _Action("retry", lambda manager, ids, operator: manager.retry(ids, operator))

@@ -11,7 +11,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.output import progress
 
 
-@command(app, "doctor", data=True, settings=GATEWAY_OPTIONS)
+@command(app, "doctor", data=True, settings=GATEWAY_OPTIONS, example="doctor --all")
 def doctor(
     cli: Cli,
     *,

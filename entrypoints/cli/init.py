@@ -71,7 +71,12 @@ _ADDRESS_QUESTIONS = {
 }
 
 
-@command(app, "init", settings={**OPTIONS, **GATEWAY_OPTIONS})
+@command(
+    app,
+    "init",
+    settings={**OPTIONS, **GATEWAY_OPTIONS},
+    example="init --payment-service stripe --time-zone America/New_York",
+)
 def init(
     cli: Cli,
     group: Annotated[str | None, typer.Option(help="system group that may also read the files")] = None,

@@ -55,7 +55,7 @@ _SWAP = re.compile(
 _ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
 
 
-@command(app, "cancel", options=WRITE_OPTIONS)
+@command(app, "cancel", options=WRITE_OPTIONS, example="orders cancel WEB-1001 --line 1:1 --reason customer")
 def cancel(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -157,7 +157,7 @@ def release(
     return execute(cli, ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name))
 
 
-@command(app, "change", options=WRITE_OPTIONS)
+@command(app, "change", options=WRITE_OPTIONS, example="orders change WEB-1001 --ship-to address.json")
 def change(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -184,6 +184,8 @@ def change(  # noqa: PLR0913 - one parameter per option
 
     After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced. The stock
     stays allocated. A store pickup stays a pickup. A new email address revokes the link to the customer's page.
+
+    To swap, add or remove goods, use `orders edit`.
     """
     from orderwright.application.orders.change_contact import ChangeContact
     from orderwright.application.orders.change_texts import ChangeTexts
@@ -256,6 +258,8 @@ def collect(
     A failed payment is that of parcels that shipped unpaid, or of an order that is on hold after a decline.
     For a declined order, `--how elsewhere` records the whole amount due, and the order ships without a charge. That
     requires --amount if any of the order's goods have shipped unpaid.
+
+    To report that a customer has picked up a parcel, use `parcels collected`.
     """
     from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.payments.commands import Collection, CollectPayment
@@ -283,6 +287,8 @@ def parcel(
 
     This does not compensate the customer. For that, run `parcels reship` or `parcels refund`. To report that a parcel
     has shipped, run `parcels shipped`.
+
+    The other commands for parcels are under `parcels`.
     """
     from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 
@@ -290,7 +296,7 @@ def parcel(
     return execute(cli, request)
 
 
-@command(app, "edit", options=WRITE_OPTIONS)
+@command(app, "edit", options=WRITE_OPTIONS, example="orders edit WEB-1001 --swap 1:CUP-RED --dry-run")
 def edit(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     *,
@@ -327,6 +333,8 @@ def edit(  # noqa: PLR0913 - one argument per option
 
     Amounts include tax and need their decimal places, such as 29.90. A worker stops the parcels, takes any second
     payment, and applies the edit. If a parcel ships first or the payment fails, the unchanged order needs attention.
+
+    To change the address, the contact information, a text or the payment method, use `orders change`.
     """
     from orderwright.application.orders.edit_order import EditOrder
 

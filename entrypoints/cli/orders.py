@@ -38,7 +38,7 @@ _PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_messag
 _ORDER_FIELDS = ("service", "not_before", "ordered_at", "channel", "language", "tags", "fees", "settled")
 
 
-@command(app, "list", data=True)
+@command(app, "list", data=True, example="orders list --stuck")
 def list_orders(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     stage: Annotated[
@@ -127,7 +127,7 @@ def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> N
         raise Usage(f"{option} {value}: must be one of {', '.join(choices)}")
 
 
-@command(app, "show", data=True)
+@command(app, "show", data=True, example="orders show WEB-1001")
 def show(
     cli: Cli,
     order_id: OrderId,
@@ -335,7 +335,7 @@ def emails(cli: Cli, *, order_id: OrderId) -> None:
     cli.rows(map(structs.asdict, order_emails(view)), columns, empty="the order has no emails")
 
 
-@command(app, "timeline", data=True)
+@command(app, "timeline", data=True, example="orders timeline WEB-1001")
 def timeline(
     cli: Cli,
     order_id: OrderId,

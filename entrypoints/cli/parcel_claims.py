@@ -86,7 +86,10 @@ def refund(  # noqa: PLR0913 - one parameter per option
     earlier_refunds: settlement.Earlier = None,
     note: Note = "",
 ) -> int:
-    """Refund the goods of a lost, damaged or returned parcel."""
+    """Refund the goods of a lost, damaged or returned parcel.
+
+    For a refund without a problem with a parcel, use `payments refund`.
+    """
     from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 
     build = partial(

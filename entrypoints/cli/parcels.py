@@ -30,7 +30,11 @@ if TYPE_CHECKING:
     from orderwright.domain.values import Address
     from orderwright.entrypoints.bootstrap import Runtime
 
-app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
+app = group(
+    "parcels",
+    "List parcels to pick, print labels and packing slips, and report shipments.\n\n"
+    "To record a parcel as delivered, lost or returned, use `orders parcel`.",
+)
 
 Number = Annotated[
     int | None, typer.Option("--parcel", help="parcel number; required if the order has more than one parcel")
@@ -141,7 +145,7 @@ def _address(to: "Address | None") -> str:
     return ", ".join(filter(None, parts))
 
 
-@command(app, "shipped", options=WRITE_OPTIONS)
+@command(app, "shipped", options=WRITE_OPTIONS, example="parcels shipped --file tracking.csv --carrier DHL --dry-run")
 def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -188,6 +192,8 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     With several orders or --file, the command ships only whole parcels that are on the pick list. It skips every other
     parcel, such as a held or cancelled one, prints the reason, and exits with code 4, or 3 if it skipped them all.
     With one order, it records what you report, even for a held or cancelled parcel.
+
+    To confirm a shipment that staff have already entered in a connected shop, use `shops shipped`.
     """
     from orderwright.application.shipping.packing import ShipCheckedParcel
 
@@ -285,7 +291,10 @@ def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
 
 @command(app, "collected", options=WRITE_OPTIONS)
 def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
-    """Report that the customer collected a store pickup parcel. A worker then captures its payment."""
+    """Report that the customer collected a store pickup parcel. A worker then captures its payment.
+
+    To record a payment, use `orders collect`.
+    """
     from orderwright.application.shipping.commands import MarkCollected
 
     return _hand_over(cli, MarkCollected(checked_id(order_id), parcel=parcel))

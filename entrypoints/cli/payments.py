@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, exe
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 
 
-@command(app, "refund", options=WRITE_OPTIONS)
+@command(app, "refund", options=WRITE_OPTIONS, example="payments refund WEB-1001 --amount 20.00 --key ticket-17")
 def refund(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -39,7 +39,11 @@ def refund(  # noqa: PLR0913 - one parameter per option
     outside_gateway: OutsideGateway = False,
     note: Note = "",
 ) -> int:
-    """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
+    """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer.
+
+    Each run pays another refund, unless you repeat its --key. For a lost, damaged or returned parcel, use `parcels
+    refund`. For goods that the customer sends back, use `returns create`.
+    """
     from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.payments.refund_commands import RefundOrder
 

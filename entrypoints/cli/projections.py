@@ -201,7 +201,7 @@ def partition(
     return FAILED if wait_s else 0
 
 
-@command(root, "replay", data=True)
+@command(root, "replay", data=True, example="replay --verify")
 def replay(
     cli: Cli,
     names: Names = None,
@@ -232,6 +232,8 @@ def replay(
     Readers see no change until the switch. A replay repeats no side effects, such as payments or emails. An
     interrupted replay resumes where it stopped, unless the projection's source file has changed. If only a module that
     it imports has changed, pass --restart.
+
+    To run failed jobs again, use `dlq retry`.
     """
     if verify and (no_switch or restart):
         raise Usage(

@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import usage_errors
 
 
-@command(app, "report")
+@command(app, "report", example="report sales --from 2026-11-01 --to 2026-11-30 --output csv")
 def report(
     cli: Cli,
     name: Annotated[

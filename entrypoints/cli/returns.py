@@ -53,7 +53,7 @@ def _table_row(entry: "ReturnEntry") -> dict[str, Any]:
     }
 
 
-@command(app, "create", options=WRITE_OPTIONS)
+@command(app, "create", options=WRITE_OPTIONS, example="returns create WEB-1001 --line 1:2 --reason wrong_size")
 def create(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -129,7 +129,10 @@ def cancel(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> i
 
 @command(app, "buy-label", options=WRITE_OPTIONS)
 def buy_label(cli: Cli, *, order_id: OrderId, number: Number) -> int:
-    """Have a worker buy a prepaid label for an existing return."""
+    """Have a worker buy a prepaid label for an existing return.
+
+    To save the label as a file afterward, use `returns label`.
+    """
     from orderwright.application.returns.commands import RequestReturnLabel
 
     return execute(cli, RequestReturnLabel(checked_id(order_id), number=number))
@@ -145,7 +148,10 @@ def save_label(
         Path | None, typer.Option("--file", "--output", help="file to save the return label to", dir_okay=False)
     ] = None,
 ) -> None:
-    """Save a return's label as a printable file. It contains the customer's address."""
+    """Save a return's label as a printable file. It contains the customer's address.
+
+    If the return has no label yet, use `returns buy-label` first.
+    """
     from orderwright.entrypoints.bootstrap.web import api_backend
 
     with cli.runtime() as runtime:

@@ -53,6 +53,8 @@ def run(
 
     If a role fails, the process names it, stops the others and exits with an error. Several of these processes, and
     further workers, can share a database.
+
+    To try Orderwright with simulated services, use `dev`.
     """
     omitted = without or []
     if "web" not in omitted:

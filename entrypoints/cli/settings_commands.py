@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 app = group(
     "settings",
-    """View, change and roll back live settings, which apply without a restart.
+    """View, change and roll back live settings, which apply without a restart. For startup settings, use `config`.
 
     Every change appends a version to the table `settings_changes`, or to etcd if `coordination_url` is set. Concurrent
     changes to different settings are merged; with --expect, the command exits with code 3 instead. Workers, relays and

@@ -43,7 +43,10 @@ _TOTALS = {
 
 @command(root, "shop-sync", options=PROCESS_OPTIONS)
 def shop_sync(cli: Cli) -> int:
-    """Synchronize all connected shops continuously."""
+    """Synchronize all connected shops continuously.
+
+    To synchronize one shop once, use `shops sync`.
+    """
     from orderwright.entrypoints.bootstrap import shops
 
     return serve(cli, "shop-sync", shops.process)
@@ -81,6 +84,8 @@ def sync(
     With the setting follow_stock, the first pass takes the opening stock from the shop.
 
     Exits with 1 if an order or the stock has a problem.
+
+    To synchronize all shops continuously, run `shop-sync`.
     """
     from orderwright.application.feed.subscriptions import lease_name
     from orderwright.application.shops.connector import subscription_name
@@ -124,7 +129,10 @@ def accept(
 
 @command(app, "shipped", options=WRITE_OPTIONS)
 def shipped(cli: Cli, *, order_id: OrderId) -> int:
-    """Confirm that the goods have left which the shop shows as completed or shipped. This command buys no label."""
+    """Confirm that the goods have left which the shop shows as completed or shipped. This command buys no label.
+
+    To report a shipment that the shop does not show yet, use `parcels shipped`.
+    """
     from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
 
     return execute(cli, ConfirmGoodsLeft(checked_id(order_id)))

@@ -74,7 +74,7 @@ def positive_units(text: str) -> int:
     return units
 
 
-@command(app, "receive", options=KEYLESS_WRITE_OPTIONS)
+@command(app, "receive", options=KEYLESS_WRITE_OPTIONS, example="stock receive MAIN CUP-BLUE 100 --delivery truck-1")
 def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -212,6 +212,8 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     """Correct a stock level by the number of units lost or found.
 
     If the lost units were allocated to orders, those that have progressed least go through stock allocation again.
+
+    To enter the quantity that you have counted instead of the difference, use `stock count`.
     """
     from orderwright.application.stock.commands import AdjustStock
 
@@ -244,7 +246,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         return execute_rows(cli, rows, adjust_row, operation=AdjustStock.operation, summary="SKUs adjusted")
 
 
-@command(app, "show", data=True)
+@command(app, "show", data=True, example="stock show --sku CUP-BLUE")
 def show(
     cli: Cli,
     sku: Annotated[

@@ -75,6 +75,8 @@ def count(  # noqa: PLR0913 - one parameter per option
     stock. Rows for the same SKU are summed, except at one location of a shop's export, where the SKU is skipped. So is
     a SKU with an empty or negative quantity. The command names each SKU that it skips, and then exits with code 4.
     It also skips and lists the rows without a SKU.
+
+    To enter the number of units lost or found instead of the total, use `stock adjust`.
     """
     from orderwright.application.stock.count_batches import CountRun
     from orderwright.application.stock.count_stock import CountStock

@@ -46,7 +46,7 @@ PREVIEW_LINES = 10
 ProgressCallback = Callable[["SubmitReport"], None]
 
 
-@command(app, "submit", data=True)
+@command(app, "submit", data=True, example="submit first-order.json")
 def submit(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     file: Annotated[

@@ -1,6 +1,7 @@
 """Every CLI command is registered and documented, and `--help` avoids slow imports."""
 
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -69,6 +70,24 @@ TOP_LEVEL_COMMANDS = {
     *("demo", "dev", "submit", "replay", "report", "doctor", "events"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
 }
+COMMON_COMMANDS = (
+    *("dev", "submit", "replay", "init", "doctor", "report", "users add", "tokens create", "dlq retry"),
+    *("orders list", "orders show", "orders timeline", "orders cancel", "orders change", "orders edit"),
+    *("stock receive", "stock show", "parcels shipped", "payments refund", "returns create"),
+)
+EASY_TO_CONFUSE = (
+    ("config", "settings"),
+    ("orders parcel", "parcels"),
+    ("orders change", "orders edit"),
+    ("orders collect", "parcels collected"),
+    ("payments refund", "parcels refund"),
+    ("stock adjust", "stock count"),
+    ("shops sync", "shop-sync"),
+    ("shops shipped", "parcels shipped"),
+    ("returns label", "returns buy-label"),
+    ("replay", "dlq retry"),
+    ("run", "dev"),
+)
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")
 
 
@@ -144,8 +163,37 @@ def test_an_unknown_command_is_a_usage_error() -> None:
 def test_help_starts_with_the_everyday_commands() -> None:
     output = CliRunner().invoke(app, ["--help"], env={"COLUMNS": "200", "TERM": "dumb"}).output
     listed = re.findall(r"^│ ([a-z][a-z-]*) ", output, re.MULTILINE)
-    assert listed[:4] == ["demo", "dev", "submit", "orders"]
+    readme = {"demo", "dev", "stock", "submit", "orders", "replay", "run", "worker"}
+    going_live = {"init", "users", "doctor", "tokens", "services", "reconcile"}
+    assert set(next(iter(PANELS.values()))) == readme | going_live
     assert listed == [name for names in PANELS.values() for name in names]
+
+
+def help_of(name: str) -> str:
+    return CliRunner().invoke(app, [*name.split(), "--help"], env={"COLUMNS": "200", "TERM": "dumb"}).output
+
+
+@pytest.mark.parametrize("name", COMMON_COMMANDS)
+def test_a_common_command_shows_one_example_that_it_accepts(name: str, tmp_path, monkeypatch) -> None:
+    [arguments] = re.findall(rf"Example: `orderwright {name} (.+)`", help_of(name))
+    monkeypatch.chdir(tmp_path)
+    for file in re.findall(r"\S+\.(?:json|csv)\b", arguments):
+        Path(file).touch()
+    command: Any = COMMAND
+    for word in name.split():
+        command = command.commands[word]
+    command.make_context(name, shlex.split(arguments)).close()  # parses and converts, but runs nothing
+
+
+def test_the_example_also_appears_if_the_command_is_loaded_alone() -> None:
+    arguments = [sys.executable, "-m", "orderwright", "orders", "show", "--help"]
+    assert "Example:" in subprocess.run(arguments, capture_output=True, text=True, check=True).stdout
+
+
+@pytest.mark.parametrize(("first", "second"), EASY_TO_CONFUSE)
+def test_commands_that_are_easy_to_confuse_point_to_each_other(first: str, second: str) -> None:
+    assert f"`{second}`" in " ".join(help_of(first).split())
+    assert f"`{first}`" in " ".join(help_of(second).split())
 
 
 @pytest.mark.parametrize("path", HINTS, ids=" ".join)
