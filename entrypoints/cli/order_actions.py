@@ -39,7 +39,7 @@ from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
 from orderwright.entrypoints.cli.orders import app
 from orderwright.entrypoints.cli.refund_and_exchange_options import Texts, parse_texts
-from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, report
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, parse_amount, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
@@ -261,14 +261,13 @@ def collect(
 
     To report that a customer has picked up a parcel, use `parcels collected`.
     """
-    from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.payments.commands import Collection, CollectPayment
 
     encoded = parse_id(order_id, "ORDER")
     note = parse_note(note)
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
-        paid = None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
+        paid = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
         request = CollectPayment(order_id, how=Collection(how.replace("-", "_")), amount=paid, note=note)
         result = apply(cli, runtime, request)
     return report(cli, request, result)

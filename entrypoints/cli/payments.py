@@ -1,6 +1,7 @@
 """`orderwright payments`: commands that issue and manage refunds."""
 
-from typing import Annotated
+import shlex
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -10,7 +11,10 @@ from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, par
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
-from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, report
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
+
+if TYPE_CHECKING:
+    from orderwright.application.commands.handler import CommandHandler
 
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 
@@ -44,7 +48,6 @@ def refund(  # noqa: PLR0913 - one parameter per option
     Each run pays another refund, unless you repeat its --key. For a lost, damaged or returned parcel, use `parcels
     refund`. For goods that the customer sends back, use `returns create`.
     """
-    from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.payments.refund_commands import RefundOrder
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
@@ -52,9 +55,8 @@ def refund(  # noqa: PLR0913 - one parameter per option
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
-        minor_units = (
-            None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
-        )
+        minor_units = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
+        earlier = _refund_of_amount(handler, encoded, minor_units) if minor_units and not cli.key else None
         request = RefundOrder(
             order_id,
             lines=lines,
@@ -66,7 +68,21 @@ def refund(  # noqa: PLR0913 - one parameter per option
             outside_gateway=outside_gateway,
         )
         result = apply(cli, runtime, request)
-    return report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
+    code = report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
+    if earlier and result.applied:
+        undo = shlex.join(["orderwright", "payments", "withdraw", order_id, str(result.effect.refund_number)])
+        advice = "" if cli.dry_run else f". To stop the new refund before it is paid, run: {undo}"
+        cli.echo(f"warning: refund {earlier} has the same amount, and each run without --key refunds again{advice}")
+    return code
+
+
+def _refund_of_amount(handler: "CommandHandler", order_id: str, amount: int) -> int | None:
+    """Return the number of the order's latest refund of exactly this amount."""
+    from orderwright.application.engine.loaded_order import view_of
+    from orderwright.domain.process.payments.approved_refunds import refunds_by_number
+
+    refunds = refunds_by_number(view_of(order_id, handler.store.read_orders([order_id])))
+    return max((number for number, earlier in refunds.items() if earlier.amount == amount), default=None)
 
 
 @command(app, "withdraw", options=WRITE_OPTIONS)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Protocol, TypeVar
 
 import typer
 
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from orderwright.application.commands.command import Command, OrderCommand
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.commands.stock_command import StockCommand
+    from orderwright.domain.values import Money
     from orderwright.entrypoints.bootstrap import Runtime
 
 Key = Annotated[
@@ -110,6 +112,31 @@ def confirm(effect: str, *, answer: str, prompt: str) -> None:
         raise Usage(f"this would {effect}; pass --yes to confirm, or --dry-run to preview")
     if typer.prompt(f"this will {effect}; type {prompt} to continue", err=True) != answer:
         raise Usage("the confirmation did not match; nothing was changed")
+
+
+def minor_units_note(text: str, amount: "Money") -> list[str]:
+    """Return a note if the value of --amount was read as minor units, because the dashboard reads it as major units."""
+    from orderwright.application.queries.display_formatting import format_money
+
+    places = EXPONENTS[amount.currency]
+    if not (places and amount.amount and text.strip().isdecimal()):
+        return []
+    number, currency = amount.amount, amount.currency
+    note = (
+        f"note: --amount {number} means {format_money(number, currency)}, because it has no decimal places; "
+        f"for {format_money(number * 10**places, currency)}, write {number}.{'0' * places}"
+    )
+    return [note]
+
+
+def parse_amount(cli: Cli, text: str, currency: str) -> int:
+    """Return the value of --amount in minor units, and print how an ambiguous one was read."""
+    from orderwright.application.amounts import parse_decimal_or_minor_units
+    from orderwright.domain.values import Money
+
+    amount = parse_decimal_or_minor_units(text, currency, "--amount")
+    cli.echo(*minor_units_note(text, Money(amount=amount, currency=currency)))
+    return amount
 
 
 def execute(cli: Cli, command: "OrderCommand") -> int:
