@@ -63,6 +63,7 @@ class PickListEntry(NamedTuple):
     printed: Sequence[Document] = ()
     unprinted: Sequence[Document] = ()
     shop_number: str = ""  # the order's number in a connected shop, if that is not its ID
+    is_numbered: bool = True  # if False, `tracking` is empty or the placeholder of a label from a carrier's portal
 
 
 class ParcelToPull(NamedTuple):
@@ -184,6 +185,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         service=str(placed.service),
         note=" ".join(filter(None, (person.note, person.gift_message))) if person else "",
         tracking=parcel.tracking or "",
+        is_numbered=parcel.is_numbered,
         due=parcel.due,
         pickup=parcel.is_pickup(),
         bundles=[

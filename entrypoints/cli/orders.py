@@ -156,6 +156,7 @@ def show(
     states = _line_states(detail)
     for key in ("lines", "components"):
         formatted[key] = [line | {"state": states.get(line["number"], "")} for line in formatted[key]]
+    formatted["parcels"] = [_without_placeholder(detail, parcel) for parcel in formatted["parcels"]]
     formatted["status"] = status_name(order["stage"])
     formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
     fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
@@ -168,6 +169,12 @@ def show(
         if formatted[key]:
             print(f"\n{title}")
             cli.rows(formatted[key], [*columns, *_optional_columns(formatted, key)])
+
+
+def _without_placeholder(order: "OrderDetail", parcel: dict[str, Any]) -> dict[str, Any]:
+    """Hide the ID that a parcel has as its tracking number until staff enter the one from the carrier's portal."""
+    state = order.view.fulfillments.get(parcel["number"])
+    return parcel if state is None or state.as_shipped().is_numbered else parcel | {"tracking": ""}
 
 
 def _refund_rows(order: "OrderDetail") -> list[dict[str, Any]]:

@@ -95,10 +95,11 @@ def _warn_of_old_reads(cli: Cli, runtime: "Runtime") -> None:
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     due = f"{entry.due.astimezone(UTC):%Y-%m-%dT%H:%M}Z" if entry.due else ""
     row = {**entry._asdict(), "due": due, "payment": _payment(entry.payment)}
+    del row["is_numbered"]
     if for_table:
         service = entry.service + (", paper customs form" if entry.paper_forms else "")
         cells = {"goods": _goods(entry), "to": _address(entry.to), "service": service, "special": _special(entry)}
-        return row | cells | {"due": entry.due}
+        return row | cells | {"due": entry.due, "tracking": entry.tracking if entry.is_numbered else ""}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
     bundles = [

@@ -282,3 +282,19 @@ def test_the_main_action_is_the_export_and_then_the_tracking_file(admin, databas
     admin.get(admin.get("/addresses?unprinted=yes").location)
     catch_up(database)
     assert (main_action("to_print"), main_action("printed")) == ("Print 3 new slips", "Upload tracking file")
+
+
+def test_the_cli_tables_show_a_tracking_number_only_after_staff_have_entered_it(dashboard, shop, database):
+    def run(line):
+        result = CliRunner().invoke(app, line.split(), env={"DATABASE_URL": database, "COLUMNS": "300"})
+        assert result.exit_code == 0, result.output
+        return result.stdout
+
+    placeholder = shop.view("007").fulfillments[1].tracking
+    for line in ("parcels list", "orders show 007"):
+        assert placeholder not in run(line)
+        assert f'"{placeholder}"' in run(f"{line} --json")
+    assert "is_numbered" not in run("parcels list --json")
+    run("parcels shipped 007 --tracking 00340434161094042557")
+    catch_up(database)
+    assert "00340434161094042557" in run("orders show 007")
