@@ -41,15 +41,18 @@ def examine_all(
         yield from email_links(links(), verify_all=verify_all)
 
 
-def examine(master: MasterKey, keys: "WrappedKeys", verify: Callable[[], None], *, embedded: bool) -> Iterator[Finding]:
-    """Check the master key and the customer keys that it wraps. `verify` raises `Misconfigured` for a wrong key."""
+def examine(master: MasterKey, keys: "WrappedKeys", verify: Callable[[], None], *, is_trial: bool) -> Iterator[Finding]:
+    """Check the master key and the customer keys that it wraps. `verify` raises `Misconfigured` for a wrong key.
+
+    `is_trial` means that the installation has no real customers, so it may use the public development key.
+    """
     try:
         verify()
         outdated_keys = keys.needing_rewrap(master.current, limit=1)
     except Misconfigured as error:
         yield Finding.fail("master key", str(error), fix=f"see {DOCS}")
         return
-    if master.is_development and not embedded:
+    if master.is_development and not is_trial:
         why = "personal data is encrypted with the public development key"
         fix = (
             "generate a key with `orderwright customers master-key`, save it in a file and set "

@@ -6,7 +6,8 @@ import pytest
 
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.bootstrap.doctor import check_master_key, health_checks
+from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.postgres.projections import execute
 
 KEY, NEW_KEY = "a master key of our own, long enough", "another master key, as long as that"
@@ -56,3 +57,14 @@ def test_previous_master_key_is_reported_until_all_keys_are_rewrapped(
 def test_unencrypted_personal_data_is_reported(problems: Callable[..., list[tuple[str, str]]], database: str) -> None:
     execute(database, INSERT_PLAINTEXT_ORDER)
     assert problems(master_key=KEY) == [("warn", "run `orderwright customers encrypt` as the database owner")]
+
+
+@pytest.mark.parametrize(("key", "state"), [("sk_live_example", "warn"), ("sk_test_example", "ok")])
+def test_an_embedded_database_has_the_development_key_reported_only_with_a_live_provider(
+    database: str, key: str, state: str
+) -> None:
+    embedded = load({"payment_service": "stripe", "stripe_secret_key": key}, environment={})[0]
+    with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
+        findings = list(check_master_key(runtime.storage, embedded))
+    assert [finding.state for finding in findings] == [state]
+    assert select_alerts(findings) == {}
