@@ -227,7 +227,7 @@ class Gateway:
             if service:
                 raise Misconfigured(
                     f"the payment service `{service}` provides no statement (list of transactions): pass a "
-                    "file with --statement"
+                    "file with --statement. The nightly orderwright-reconcile.timer has no file, so disable it"
                 )
             raise Misconfigured(
                 "cannot fetch the payment gateway's transactions, because the setting gateway_url is not set: "

@@ -5,7 +5,9 @@ import os
 import secrets
 import shlex
 import sys
+from collections.abc import Iterator
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -59,6 +61,7 @@ QUESTIONS = {
     "time_zone": "UTC",
 }
 """The settings to ask for, with their default answers. An answer leads to questions for the settings that it requires."""
+_MORNING = range(5, 10)
 _DATABASE_QUESTION = "PostgreSQL URL; empty for an embedded development database"
 _ADDRESS_QUESTIONS = {
     "name": None,
@@ -119,15 +122,56 @@ def init(
 
     cli.echo(f"\nSave {' and '.join(KEYS)} in a password manager, because database backups do not contain them.")
     cli.echo("Without the first, customers' data cannot be decrypted. Without the second, their links stop working.")
-    cli.echo("\n  ".join(["Next, run:", *_next_commands(cli, path)]))
+    settings = _validate(values)
+    cli.echo(f"\nThe following settings keep their defaults. To change one, append a line like these to {path}:")
+    cli.echo(*(f"  {line}" for line in _open_settings(settings)))
+    cli.echo("\n  ".join(["\nNext, run:", *_next_commands(cli, path, settings)]))
 
 
-def _next_commands(cli: Cli, path: Path) -> list[str]:
+def server_commands(settings: "Settings", *, cluster: str) -> list[str]:
+    """Return the commands of docs/operations/one-server.md, without the reconcile timer if it cannot list payments."""
+    from orderwright.entrypoints.bootstrap.external_services import Gateway
+
+    commands = SERVER_COMMANDS.format(cluster=cluster)
+    with ExitStack() as exit_stack:
+        gateway = Gateway(settings, exit_stack)
+        provider = gateway.payment_provider()
+        if (provider and provider.listing) or gateway.statement_url or not gateway.payment_features.has_gateway:
+            return commands.splitlines()
+    return [
+        *commands.replace("orderwright-reconcile.timer ", "").splitlines(),
+        "# The payment adapter has no `listing`, so these commands omit the nightly reconciliation.",
+        "# Reconcile with a file instead: orderwright reconcile --statement FILE",
+    ]
+
+
+def _open_settings(settings: "Settings") -> Iterator[str]:
+    """Yield TOML lines for the settings that many shops must change.
+
+    `init` neither asks for them nor writes them. Scripts feed it a fixed list of answers, and append these settings to
+    the file, where a repeated key is an error.
+    """
+    yield f"# Orders that state no language get their texts in `{settings.mail_language}`. For German:"
+    yield 'mail_language = "de"'
+    if settings.carrier_service == "manual":
+        yield "# The export for the carrier's portal takes each parcel's size and weight from your usual box:"
+        if not settings.parcel_size_cm:
+            yield "parcel_size_cm = [30, 20, 10]"
+        yield "packaging_weight_g = 150"
+    today = datetime.now(UTC).replace(minute=0)
+    sent = today.replace(hour=settings.alert_hour).astimezone(settings.zone)
+    if settings.alert_mail and sent.hour not in _MORNING:
+        morning = sent.replace(hour=settings.alert_hour, minute=0).astimezone(UTC)
+        yield f"# The daily summary is sent at {sent:%H:%M} in {settings.time_zone}. For your morning, in UTC:"
+        yield f"alert_hour = {morning.hour}"
+
+
+def _next_commands(cli: Cli, path: Path, settings: "Settings") -> list[str]:
     """Return the commands of docs/operations/one-server.md if its script has set up this host, else general ones."""
     clusters = [f"{directory.parent.name}-main" for directory in Path("/etc/postgresql").glob("*/main")]
     has_unit = Path("/etc/systemd/system/orderwright.service").exists()
     if clusters and has_unit and path == Path("/etc/orderwright/orderwright.toml"):
-        return SERVER_COMMANDS.format(cluster=max(clusters)).splitlines()
+        return server_commands(settings, cluster=max(clusters))
     config = f" --config {shlex.quote(str(path))}" if cli.config else ""
     steps = ("migrate up", "users add NAME --role administer", "doctor", "run")
     return [f"orderwright {step}{config}" for step in steps]

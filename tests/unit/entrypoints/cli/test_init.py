@@ -14,6 +14,7 @@ from orderwright.application.settings.new_settings_file import write_settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.cli.init import server_commands
 from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.program import Program
 from tests.kit.servers.easypost import SENDER
@@ -194,3 +195,32 @@ def test_doctor_warns_without_an_alert_until_the_shop_has_an_address(program, tm
     assert [finding.state for finding in findings] == states
     assert all("[ship_from.MAIN]" in finding.fix for finding in findings)
     assert select_alerts(findings) == {}
+
+
+def test_init_names_the_settings_that_it_leaves_open_and_each_can_be_appended(program, tmp_path):
+    mail = ("--mail-service", "smtp://127.0.0.1:9", "--mail-from", "a@shop.example", "--alert-mail", "b@shop.example")
+    result = program.call("init", *OFFLINE, *mail, "--time-zone", "Pacific/Honolulu", "--config", "new/shop.toml")
+    assert "sent at 21:00 in Pacific/Honolulu" in result.err
+    path = tmp_path / "new" / "shop.toml"
+    path.write_text(path.read_text() + "\n".join(re.findall(r"(?m)^  (\w+ = .+)$", result.err)))
+    settings, _ = load(environment={}, file=path)
+    assert (settings.alert_hour, settings.mail_language, settings.parcel_size_cm) == (17, "de", (30, 20, 10))
+    assert settings.packaging_weight_g == 150
+
+
+def test_init_gives_no_advice_on_what_is_set_or_unused(program):
+    arguments = ("--parcel-size-cm", "30x20x10", "--time-zone", "Asia/Tokyo", "--config", "new/shop.toml")
+    result = program.call("init", *OFFLINE, *arguments)
+    assert re.findall(r"(?m)^  (\w+) = ", result.err) == ["mail_language", "packaging_weight_g"]
+
+
+@pytest.mark.parametrize(
+    ("service", "has_timer"),
+    [("stripe", True), ("none", True), ("http://127.0.0.1:9", True), ("my_shop.payments:Adapter", False)],
+)
+def test_the_server_commands_omit_the_reconcile_timer_if_it_would_fail_each_night(service, has_timer):
+    lines = server_commands(load({"payment_service": service}, environment={})[0], cluster="15-main")
+    commands = " ".join(line for line in lines if not line.startswith("#"))
+    assert ("orderwright-reconcile.timer" in commands) == has_timer
+    assert "orderwright-trial-restore@15-main.timer" in commands
+    assert any("`listing`" in line for line in lines) != has_timer
