@@ -34,6 +34,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, OutsideRefundApproved, Policy
 from orderwright.domain.process.core.context import StockBook, after, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.approved_refunds import refunds_by_number
 from orderwright.domain.process.payments.balance import beyond_gateway, gateway_account
 from orderwright.domain.process.payments.earlier_refunds import undeducted_refunds
 from orderwright.domain.process.payments.money_owed import is_left_to_connector
@@ -93,6 +94,11 @@ class CommandHandler:
     def currency(self, order_id: str) -> str:
         """Return the currency in which to parse an amount for the order with this encoded ID."""
         return self._load(order_id)[0].placed.total.currency
+
+    def latest_refund_of(self, order_id: str, amount: int) -> int | None:
+        """Return the number of the latest refund of exactly this amount, for the order with this encoded ID."""
+        refunds = refunds_by_number(self._load(order_id)[0])
+        return max((number for number, refund in refunds.items() if refund.amount == amount), default=None)
 
     def now(self) -> datetime:
         """Return the database time, against which deadlines are checked."""

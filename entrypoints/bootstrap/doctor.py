@@ -35,11 +35,9 @@ from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping import packing_slips
-from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
-from orderwright.infrastructure.gateways.mail.provider import SMTP
 from orderwright.infrastructure.gateways.missing_settings import recommended_settings
 from orderwright.infrastructure.messaging.admin import STEP_QUEUES
 from orderwright.infrastructure.postgres.backup_status import read_backup_status
@@ -69,7 +67,7 @@ def health_checks(
         ],
         customer_messages=lambda: [
             *customer_messages.examine(settings, packing_slips.template_problems(settings)),
-            *_email_design(settings),
+            *(found for each in providers.PROVIDERS if each.is_selected(settings) for found in each.findings(settings)),
         ],
         gateway=lambda: installation.gateway(runtime.gateway, settings.gateway_url),
         services={name: _service(check) for name, check in runtime.gateway.service_checks(permissions=False).items()},
@@ -169,33 +167,6 @@ def check_master_key(storage: Storage, settings: Settings) -> Iterator[Finding]:
     is_trial = settings.database_url is None and not any(providers.live_connections(settings))
     keys = storage.unchecked_key_store()
     return encryption.examine(keys.masters, storage.person_keys(), keys.check, is_trial=is_trial)
-
-
-def _email_design(settings: Settings) -> Iterable[Finding]:
-    """Ask the renderer which emails get the plain design. The check of the mail service reports invalid templates."""
-    if not (settings.mail_templates and SMTP.is_selected(settings)):
-        return ()
-    from orderwright.application.translations.catalogs import Catalogs, read_directory
-    from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer
-    from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
-    from orderwright.infrastructure.gateways.mail.template_files import template_files
-
-    files = template_files(settings.mail_templates)
-    catalogs = Catalogs(language=settings.mail_language, own=read_directory(settings.customer_translations)[0])
-    try:
-        renderer = EmailRenderer(files, shop="", catalogs=catalogs)
-    except Misconfigured:
-        return ()
-    languages = {*catalogs.builtin, *(path.partition("/")[0] for path in files.files if "/" in path)}
-    plain = [
-        (language, name)
-        for language in sorted(languages)
-        for name in EMAIL_SAMPLES
-        if renderer.is_customized(name, {"language": language})
-    ]
-    emails = [f"{language}/{name}" for language, name in plain if f"{language}/{name}.txt" in files.files]
-    untranslated = {language for language, name in plain if f"{language}/{name}.txt" not in files.files}
-    return customer_messages.plain_design(emails, untranslated=sorted(untranslated & catalogs.builtin.keys()))
 
 
 def _service(check: Callable[[], ServiceHealth]) -> Check:

@@ -1,7 +1,7 @@
 """`orderwright payments`: commands that issue and manage refunds."""
 
 import shlex
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -12,9 +12,6 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
-
-if TYPE_CHECKING:
-    from orderwright.application.commands.handler import CommandHandler
 
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 
@@ -56,7 +53,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
         minor_units = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
-        earlier = _refund_of_amount(handler, encoded, minor_units) if minor_units and not cli.key else None
+        earlier = handler.latest_refund_of(encoded, minor_units) if minor_units and not cli.key else None
         request = RefundOrder(
             order_id,
             lines=lines,
@@ -74,15 +71,6 @@ def refund(  # noqa: PLR0913 - one parameter per option
         advice = "" if cli.dry_run else f". To stop the new refund before it is paid, run: {undo}"
         cli.echo(f"warning: refund {earlier} has the same amount, and each run without --key refunds again{advice}")
     return code
-
-
-def _refund_of_amount(handler: "CommandHandler", order_id: str, amount: int) -> int | None:
-    """Return the number of the order's latest refund of exactly this amount."""
-    from orderwright.application.engine.loaded_order import view_of
-    from orderwright.domain.process.payments.approved_refunds import refunds_by_number
-
-    refunds = refunds_by_number(view_of(order_id, handler.store.read_orders([order_id])))
-    return max((number for number, earlier in refunds.items() if earlier.amount == amount), default=None)
 
 
 @command(app, "withdraw", options=WRITE_OPTIONS)
