@@ -111,7 +111,6 @@ TESTED = {
     ),
     "docs/reference/order-schema.md": (1, "system/docs/test_how_to_guides.py"),
     "docs/reference/settings.md": (2, "system/docs/test_settings.py"),
-    "docs/reference/tables.md": (1, "system/docs/test_projections.py"),
     "docs/reliability.md": (1,),
     "docs/tutorial.md": (5, "system/docs/test_readme.py"),
     "examples/oscar_shop/README.md": (1, "system/docs/test_shop_examples.py"),

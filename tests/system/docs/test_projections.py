@@ -50,11 +50,11 @@ def test_every_built_in_table_and_column_is_documented() -> None:
         assert set(table.columns) <= set(re.findall(r"`(\w+)`", section))
 
 
-def test_the_documented_sql_function_decodes_ids(database: str) -> None:
+def test_the_documented_join_decodes_ids(database: str) -> None:
     with psycopg.connect(database) as connection:
-        connection.execute(*TABLES.blocks("sql"))
-        for text in ("CUP-RED", "#1001", "Größe 5/%41+"):
-            assert connection.execute("SELECT url_decode(%s)", [encode_id(text)]).fetchone() == (text,)
+        stock = "(VALUES (%s)) AS stock_levels_v1 (sku)"
+        query = f"SELECT count(*) FROM {stock} JOIN (VALUES (%s)) AS my_table (sku) {TABLES.span('ON ')}"
+        assert connection.execute(query, [encode_id("Größe 5"), "Größe 5"]).fetchone() == (1,)
 
 
 def test_the_tutorial_shows_the_example() -> None:
