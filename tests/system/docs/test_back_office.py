@@ -94,7 +94,7 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     assert "restocked" in shop.run("report returns")
 
     first, last = (str(before.date() + timedelta(days)) for days in (-1, 1))
-    [export] = DASHBOARD.shell_blocks_under("Download reports")
+    [export] = DASHBOARD.shell_blocks_under("Read and download reports")
     shop.run(export.replace("2026-11-01", first).replace("2026-11-30", last))
     rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
     assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
