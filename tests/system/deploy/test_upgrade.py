@@ -1,11 +1,15 @@
 """Run `upgrade.sh` on a server that release 0.5.0 installed, and `release.sh` on a broken environment."""
 
+import json
 import re
 import sys
+from pathlib import Path
 
 import pytest
 
 from tests.kit.paths import ROOT
+from tests.kit.program import order_line
+from tests.kit.waiting import await_that
 from tests.system.deploy.one_server import (
     GATEWAY,
     GUIDE,
@@ -18,6 +22,8 @@ from tests.system.deploy.one_server import (
     submit,
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
+from tests.system.deploy.sandboxed_shop import sandboxed_shop
+from tests.system.upgrade import hosted_checkout
 from tests.system.upgrade.releases import RELEASE_0_5_0, checkout_release
 
 pytestmark = [
@@ -160,3 +166,209 @@ def test_an_environment_is_rebuilt_only_if_its_program_fails(tmp_path):
         shell(f"mv {RELEASE}/lib/python3.{sys.version_info.minor} {RELEASE}/lib/python3.0")
         shell(f"{RELEASE}/bin/orderwright --version 2>/dev/null", code=1)
         shell(f"{DEPLOY}/release.sh && {RELEASE}/bin/orderwright --version")
+
+
+# An upgrade with work in flight. Every order has two cups, which cost EUR 20.00 together.
+
+PAYMENTS = "/srv/payments/ledger.db"
+SIMULATOR_LEDGER = "/srv/ledger.db"
+PROVIDER = f"""
+from hosted_checkout import HostedCheckout
+from orderwright.adapters import Provider
+
+PROVIDER = Provider(name="hosted", service="payment", build=lambda _: HostedCheckout("{PAYMENTS}"), checkout_prefixes=())
+"""
+INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000}]}
+CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
+PRINTED = {
+    **{order: {} for order in ("CARD", "CARD-CANCELLED", "REFUND-PENDING", "REFUND-PAUSED")},
+    **dict.fromkeys(("INVOICE", "INVOICE-CANCELLED"), INVOICE),
+    **dict.fromkeys(("CASH", "CASH-REFUSED"), CASH),
+}
+"""The orders whose labels and slips the old release prints, with their ways to pay. The default is a saved card."""
+
+
+class Operator:
+    """Run the installed release's commands, and read the ledgers of the providers."""
+
+    def __init__(self, server):
+        self.server = server
+
+    def run(self, command, stdin=""):
+        return self.server.run_script(f"cd /tmp; {ORDERWRIGHT} {command}", stdin=stdin)
+
+    def query(self, command):
+        """Return a command's JSON output. A command that finds a problem exits with 1."""
+        return json.loads(self.run(f"{command} --json || test $? = 1"))
+
+    def submit(self, orders):
+        lines = [{"sku": "CUP", "quantity": 2, "amount": 2000}]
+        documents = [
+            order_line(0, order_id=name, lines=lines, total=2000, **{"payment": {"token": name}} | payment).decode()
+            for name, payment in orders.items()
+        ]
+        self.run("submit -", stdin="\n".join(documents))
+
+    def sql(self, file, statement):
+        program = (
+            "import json, sqlite3, sys; database = sqlite3.connect(sys.argv[1], timeout=30, isolation_level=None); "
+            "print(json.dumps(database.execute(sys.stdin.read()).fetchall()))"
+        )
+        rows = self.server.run_script(f"{sys.executable} -Ic '{program}' {file}", stdin=statement)
+        return [tuple(row) for row in json.loads(rows)]
+
+    def psql(self, statement):
+        return self.server.run_script(f"{PSQL} -At", stdin=statement).splitlines()
+
+    def await_event(self, event, *orders):
+        query = f"SELECT substring(stream FROM '-([^+]*)') FROM events WHERE type = '{event}'"
+        await_that(lambda: set(self.psql(query)) >= set(orders), lambda: (event, self.history()), within_s=90)
+
+    def await_idle(self):
+        """Wait for all jobs that are due, except those that the test blocks, and then for the read models."""
+        due = "SELECT step FROM step_runs WHERE state IN ('ready', 'running') AND due_at <= now()"
+        await_that(lambda: set(self.psql(due)) <= {"label", "deliver", "refund"}, self.history, within_s=90)
+        self.run("projections wait --timeout 60")
+
+    def history(self):
+        return self.psql("SELECT stream, string_agg(type, ' ' ORDER BY position) FROM events GROUP BY stream")
+
+    def printed_documents(self):
+        return {parcel["order_id"]: sorted(parcel["printed"]) for parcel in self.query("parcels list")}
+
+    def open_breakers(self):
+        return [breaker["dependency"] for breaker in self.query("breakers list") if breaker["state"] != "closed"]
+
+    def side_effects(self):
+        tables = {table: self.sql(SIMULATOR_LEDGER, f"SELECT * FROM {table}") for table in ("labels", "mails")}
+        return tables | {"payments": self.sql(PAYMENTS, "SELECT * FROM ledger")}
+
+
+def connect_adapter_and_shop(operator, shop):
+    server = operator.server
+    repair_step(server)
+    server.write("/etc/orderwright/code/hosted_checkout.py", Path(hosted_checkout.__file__).read_text())
+    server.write("/etc/orderwright/code/shop_payments.py", PROVIDER)
+    server.run_script("install --directory --mode 777 /srv/payments")
+    for table in hosted_checkout.TABLES:
+        operator.sql(PAYMENTS, table)
+    shop.add_product("CUP", stock=100)
+    connection = shop.settings() | {"include_unpaid": True, "publish_stock": True, "poll_s": 1, "stock_interval_s": 1}
+    settings = [
+        'payment_service = "shop_payments:PROVIDER"',
+        "sync_payments = true",
+        'warehouse_service = "manual"',
+        *(f"shops.main.{name} = {json.dumps(value)}" for name, value in connection.items()),
+    ]
+    server.write("/tmp/settings", "\n".join(settings) + "\n")
+    server.run_script(f"""
+        chmod 666 {PAYMENTS}
+        sed -i -E -e '/^(payment_service|sync_payments|warehouse_service) /d' -e '1r /tmp/settings' \\
+            /etc/orderwright/orderwright.toml
+        curl --fail --silent -X PUT {GATEWAY}/control --json '{{"drop_offs": true, "sample_labels": true}}'
+    """)
+
+
+def leave_work_in_flight(old, shop):
+    """Return the IDs of the shop's orders: one has shipped, and two are printed, one of them with cash on delivery."""
+    old.run("stock receive MAIN CUP 100 --delivery D-1")
+    sales = [shop.checkout({"CUP": 2}, method=method) for method in ("", "", "cod")]
+    old.run("shops sync main --since 1h")
+    old.server.run_script("systemctl start orderwright.service")
+    old.submit(PRINTED)
+    old.await_event("PickAccepted", *PRINTED, *sales)
+    old.await_idle()
+    old.run("parcels labels --unprinted")
+    old.run("parcels slips --unprinted")
+    old.submit({"UNPRINTED": {}})
+    old.run(f"parcels shipped REFUND-PENDING REFUND-PAUSED {sales[0]}")
+    old.run("parcels shipped CASH-REFUSED --tracking PORTAL-1 --carrier DHL")
+    old.await_event("Captured", "REFUND-PENDING", "REFUND-PAUSED")
+    old.await_event("PickAccepted", "UNPRINTED")
+
+    old.sql(PAYMENTS, "INSERT INTO delays VALUES ('REFUND-PENDING', 'refund', 'pending')")
+    old.run("payments refund REFUND-PENDING --line 1:1")
+    await_that(lambda: old.sql(PAYMENTS, "SELECT 1 FROM ledger WHERE operation = 'refund'"), old.history)
+    old.run("settings set paused=refund --reason review")
+    old.run("breakers open carrier --reason maintenance --for 1h")
+    old.submit({"NO-LABEL": {}})
+    old.await_event("FulfillmentCreated", "NO-LABEL")
+    old.run("payments refund REFUND-PAUSED --amount 5.00")
+    await_that(lambda: shop.state(sales[0]) == "completed")
+    old.await_idle()
+    return sales
+
+
+def finish_the_work(new, shop, sales):
+    """Return the IDs of all orders. The shop receives one more."""
+    sales.append(shop.checkout({"CUP": 2}))
+    new.run("breakers auto carrier --reason done")
+    new.sql(PAYMENTS, "DELETE FROM delays")
+    new.run("payments sync REFUND-PENDING")  # in place of the provider's webhook
+    new.run("settings unset paused --reason reviewed")
+    new.run("orders parcel CASH-REFUSED 1 returned")
+    new.run("parcels refund CASH-REFUSED --problem returned --restock")
+    cancelled = ["CARD-CANCELLED", "INVOICE-CANCELLED"]
+    for order in cancelled:
+        new.run(f"orders cancel {order} --reason customer")
+    new.await_event("PickAccepted", "NO-LABEL", sales[-1])
+    new.await_event("OrderClosed", *cancelled)
+    new.await_idle()
+
+    assert sorted(parcel["order_id"] for parcel in new.query("parcels list --to-pull")) == cancelled
+    for order in cancelled:
+        new.run(f"parcels unpack {order} --parcel 1")
+    new.run(f"parcels shipped CARD INVOICE CASH UNPRINTED NO-LABEL {' '.join(sales[1:])}")
+    orders = [*PRINTED, "UNPRINTED", "NO-LABEL", *sales]
+    new.await_event("OrderClosed", *orders)
+    new.await_event("Refunded", "REFUND-PENDING", "REFUND-PAUSED")
+    await_that(lambda: {shop.state(sale) for sale in sales} == {"completed"})
+    new.await_idle()
+    return orders
+
+
+@pytest.mark.night
+def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_lost_or_doubled(server):
+    operator = Operator(server)
+    with sandboxed_shop(server) as shop:
+        connect_adapter_and_shop(operator, shop)
+        sales = leave_work_in_flight(operator, shop)
+        on_paper = ["CARD", "CARD-CANCELLED", "INVOICE", "INVOICE-CANCELLED", "CASH", *sales[1:]]
+        printed = {order: ["label", "slip"] for order in on_paper} | {"UNPRINTED": []}
+        assert (current_release(server), operator.printed_documents()) == (OLD, printed)
+        side_effects = operator.side_effects()
+
+        assert f"Upgraded to {RELEASE}" in upgrade(server)
+        operator.await_idle()
+        assert operator.side_effects() == side_effects
+        assert operator.printed_documents() == printed
+        assert operator.open_breakers() == ["carrier"]
+        unpaid = {order["order_id"] for order in operator.query("orders list --awaits-payment")}
+        assert unpaid == {"CASH", "CASH-REFUSED", sales[2]}  # an invoice of 0.5.0 counts as paid
+
+        orders = finish_the_work(operator, shop, sales)
+        payments = operator.sql(PAYMENTS, "SELECT token, operation, amount FROM ledger")
+        charged = ("CARD", "UNPRINTED", "NO-LABEL", "REFUND-PENDING", "REFUND-PAUSED")
+        assert sorted(payments) == sorted(
+            [
+                *((order, operation, 2000) for order in charged for operation in ("authorize", "capture")),
+                ("CARD-CANCELLED", "authorize", 2000),
+                ("CARD-CANCELLED", "void", 0),
+                ("REFUND-PENDING", "refund", 1000),
+                ("REFUND-PAUSED", "refund", 500),
+            ]
+        )
+        items = [(item["order_id"], item["kind"], item["amount"]) for item in operator.query("attention list")]
+        assert items == [("INVOICE-CANCELLED", "money_owed", 2000)]
+        assert operator.query("orders list --awaits-payment") == []
+
+        cups_left = 100 - 2 * (len(orders) - 3)  # two orders were cancelled, and one came back
+        [stock] = operator.query("stock show")
+        assert (stock["on_hand"], stock["allocated"], stock["backordered"]) == (cups_left, 0, 0)
+        await_that(lambda: shop.available("CUP") == cups_left)
+        assert [[units for _, units in shop.reports(sale)] for sale in sales] == [[{"CUP": 2}]] * len(sales)
+        assert sorted(operator.sql(SIMULATOR_LEDGER, "SELECT fulfillment_id FROM labels")) == sorted(
+            (f"{o}+1",) for o in orders
+        )
+        assert operator.sql(SIMULATOR_LEDGER, "SELECT key FROM mails GROUP BY key HAVING count(*) > 1") == []
+        server.run_script("sudo -u postgres -g orderwright orderwright replay --verify")
