@@ -142,7 +142,7 @@ def left_with_unknown_contents(view: OrderView) -> list[int]:
 
 def is_relevant(view: OrderView, check: Check) -> bool:
     """Return whether to list the check. A delay matters only while the order waits for the units."""
-    if awaits_packer(view, check) or _ended_with_order(view, check.request) or _was_never_started(view, check):
+    if awaits_packer(view, check) or _ended_with_order(view, check.request):
         return False
     lines = {units.line for units in check.request.units}
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
@@ -153,22 +153,6 @@ def _ended_with_order(view: OrderView, request: CheckRequested) -> bool:
     has_shipped = any(parcel.warehouse() and parcel.has_left() for parcel in view.fulfillments.values())
     is_cancelled = not (has_shipped or view.has_unshipped_goods())  # a label's scan would still reveal a shipment
     return is_cancelled and view.order.is_stock_checked and request.cause in CHANGE_CAUSES
-
-
-def _was_never_started(view: OrderView, check: Check) -> bool:
-    """Return whether a cancelled parcel was never printed, exported or scanned, unlike the later one that has shipped.
-
-    Without such a record of the later parcel, staff may pack from the screen, and may have done so with this one too.
-    """
-    parcel = view.fulfillments[check.parcel]
-    if check.request.cause != "removal" or not parcel.stood_down or parcel.has_left() or _was_started(parcel):
-        return False
-    later = [other for number, other in view.fulfillments.items() if number > check.parcel and other.has_left()]
-    return any(other.warehouse() == parcel.warehouse() and _was_started(other) for other in later)
-
-
-def _was_started(parcel: Fulfillment) -> bool:
-    return bool(parcel.printouts or parcel.exports or parcel.packed)
 
 
 def awaits_packer(view: OrderView, check: Check) -> bool:

@@ -10,7 +10,6 @@ import pytest
 from orderwright.application.imports import woocommerce
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.shipping.commands import MarkReadyForPickup
-from orderwright.application.shipping.printing import record_printed
 from orderwright.application.shops.check import check_shop
 from orderwright.application.shops.product_skus import ProductSkus
 from orderwright.commands import ReleaseOrder, ShipParcel
@@ -80,25 +79,6 @@ def test_a_size_change_on_either_side_or_both_is_reported(connect):
     assert shop.problems() == []
     assert [len(shop.view(order).order.edits) for order in (in_shop, swapped, replaced, partly, beside)] == [1] * 5
     assert_reported(shop, {partly: {M: 1, L: 1}} | {order: {L: 2} for order in (in_shop, swapped, replaced, beside)})
-
-
-@pytest.mark.parametrize(
-    ("exported", "keys"), [({2}, []), ({1, 2}, ["check-1-printed", "check-1-1"]), ((), ["check-1-1"])]
-)
-def test_a_swap_of_the_only_line_is_listed_only_if_the_first_parcel_may_have_a_box(connect_in_memory, exported, keys):
-    def export(number):
-        if number in exported:
-            record_printed(shop.runtime.handler().store, "address", [(shop.view(order), number)], actor="staff")
-
-    shop = clothing_shop(connect_in_memory)
-    order = shop.order({M: 1})
-    export(1)
-    shop.fake.change_variant(order, M, L)
-    shop.settle()
-    export(2)
-    shop.ship(order)
-    shop.settle()
-    assert ([item.key for item in shop.items()], shop.shipped(order)) == (keys, {L: 1})
 
 
 @only_woocommerce
