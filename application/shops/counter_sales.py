@@ -14,7 +14,7 @@ from typing import Self
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.result import Status
 from orderwright.application.commands.stock_command import StockContext, StockPlan
-from orderwright.application.ports.shop_store import ShopStore
+from orderwright.application.ports.shop_store import ShopOrderRow, ShopStore
 from orderwright.application.shops import older_orders
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot
 from orderwright.application.shops.later_stock import LaterStock
@@ -43,16 +43,20 @@ class CounterSales:
     store: ShopStore
     dry_run: bool
 
-    def book(self, outcome: Outcome, order: OrderSnapshot | None) -> Outcome:
-        """Book the order's movements since the connection. List those in doubt, and keep their units off sale."""
-        cursor = self.store.cursor(self.name) if order and (order.counter_movements or order.completed_at) else None
+    def book(self, before: ShopOrderRow, outcome: Outcome, order: OrderSnapshot | None) -> Outcome:
+        """Book the order's movements since the connection. List those in doubt, and keep their units off sale.
+
+        `before` is the order's row before the read that has this `outcome`.
+        """
+        may_have_moved = order and (order.counter_movements or not outcome.row.order_id)
+        cursor = self.store.cursor(self.name) if may_have_moved else None
         if not (order and cursor) or (order.is_sold_in_person and outcome.row.order_id):  # its parcel books the stock
             return outcome
         row = outcome.row
         booked = []
         unconfirmed = []
         unbooked = Counter[str]()
-        movements = [*order.counter_movements, *older_orders.departures(row, order, cursor)]
+        movements = [*order.counter_movements, *older_orders.departures(before, row, order, cursor)]
         for movement in _without_bundles(self.handler, movements, since=cursor.connected_at):
             if movement.needs_count and row.order_id:  # the imported order gets a return instead
                 continue

@@ -1,7 +1,7 @@
 """Decide on a shop's open orders from before the start date, whose goods may have shipped without Orderwright.
 
 Such an order is listed until an operator imports or ignores it. One that is paid after the connection cannot have
-shipped before it, so the connector imports it without asking.
+shipped before it, so the connector imports it without asking, unless the shop has reopened it.
 """
 
 from collections import Counter
@@ -21,28 +21,39 @@ def decision_after_read(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCur
     """Return the decision on an older order. Once it was listed, staff may have shipped it, so only they decide."""
     if row.decision or order.status != "open":
         return row.decision
-    return IMPORT if is_paid_since_connection(order, cursor) else PENDING
+    return IMPORT if is_paid_since_connection(order, cursor) and not order.completed_at else PENDING
 
 
 def is_paid_since_connection(order: OrderSnapshot, cursor: ShopCursor) -> bool:
     return order.paid_at is not None and order.paid_at >= cursor.connected_at
 
 
-def departures(row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> Iterator[CounterMovement]:
-    """Yield the goods of an older order that staff have completed instead of importing it.
+def departures(
+    before: ShopOrderRow, after: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor
+) -> Iterator[CounterMovement]:
+    """Yield the goods of an older order that staff have shipped in the shop between two reads, instead of importing it.
 
-    The connector adds an open order's units to the opening stock, so they must be deducted from that.
+    An opening stock includes the units of open orders, so they must be deducted from it. If the shop has shipped only
+    a part or has refunded money, it is unknown which units have left, so staff must count them.
     """
-    completed_at = order.completed_at
-    if row.order_id or row.decision == IGNORE or order.created_at >= cursor.start or not completed_at:
+    is_completed = order.status == "completed"
+    is_older = order.created_at < min(cursor.start, cursor.connected_at)
+    if after.order_id or after.decision == IGNORE or not is_older or not (is_completed or order.shipments):
         return
-    restocks = [movement for movement in order.counter_movements if movement.quantity > 0]
-    restocked_before = Counter(movement.sku for movement in restocks if movement.at < cursor.connected_at)
-    for sale in order.as_counter_sale:
-        omitted = min(-sale.quantity, restocked_before[sale.sku])
-        restocked_before[sale.sku] -= omitted
-        if sale.quantity + omitted:
-            yield sale._replace(quantity=sale.quantity + omitted, at=completed_at, reserved_at=cursor.connected_at)
+    released = Counter(before.uncounted) - Counter(after.uncounted)
+    if is_completed and is_paid_since_connection(order, cursor):  # an unpaid order may have had no reservation
+        released |= Counter(order.reserved)
+    is_in_doubt = not is_completed or bool(order.refunded)
+    for sku, quantity in sorted(released.items()):
+        yield CounterMovement(
+            f"{order.id}-older",
+            sku,
+            -quantity,
+            order.completed_at or order.updated_at,
+            needs_count=is_in_doubt,
+            can_be_undone=is_in_doubt,
+            reserved_at=cursor.connected_at,
+        )
 
 
 def command_advice(shop: str, order: OrderSnapshot) -> str:

@@ -114,9 +114,10 @@ class OrderQueue:
             orders = self._fetch([row.shop_order_id for row in rows]) if rows else {}
             outcomes += self.gate.delay(rows, orders) if self.gate else []
             delayed = {outcome.row.shop_order_id for outcome in outcomes}
-            ready = [row for row in rows if row.shop_order_id not in delayed]
-            for outcome in self.orders.apply(ready, orders, cursor):
-                outcomes.append(self.counter.book(outcome, orders.get(outcome.row.shop_order_id)))
+            ready = {row.shop_order_id: row for row in rows if row.shop_order_id not in delayed}
+            for outcome in self.orders.apply(list(ready.values()), orders, cursor):
+                key = outcome.row.shop_order_id
+                outcomes.append(self.counter.book(ready[key], outcome, orders.get(key)))
         except _OUTAGES:
             raise
         except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
@@ -151,7 +152,7 @@ class OrderQueue:
         outcome = self.orders.update(
             row, order, written=written, incident=incident, may_refund=may_refund, has_refund_failed=has_refund_failed
         )
-        return self.counter.book(outcome, order)
+        return self.counter.book(row, outcome, order)
 
     def _write(self, outcome: Outcome, row_if_interrupted: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
         """Report the order's parcels one by one, send its refund, and then complete it.

@@ -267,6 +267,8 @@ class ShopOrders:
         goods = ", ".join([*units[:5], "and more"] if len(units) > 5 else units)
         facts = f"ordered {order.created_at.astimezone(self._options.zone):%Y-%m-%d}, {goods}"
         state = "paid and open" if order.collected else "open"
+        if order.completed_at:
+            facts += "; it was completed before, so count these products if you import it"
         outcome = self._not_imported(row, order, problem=f"is {state}, but older than the start date ({facts})")
         detail = f"{state} ({facts}); {older_orders.command_advice(self._name, order)}"
         return replace(outcome, delay=DAILY, action="older", detail=detail)
@@ -320,7 +322,8 @@ class ShopOrders:
     def _not_imported(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
         """List an order with its `problem` until it is final in the shop. Otherwise skip it for the reason `why`."""
         label = self._import_id(order)
-        row = self._after_read(row, order, order.reserved)
+        is_reopened = self._settings.follow_stock and order.completed_at and row.decision == older_orders.PENDING
+        row = self._after_read(row, order, {} if is_reopened else order.reserved)  # its goods have left the stock
         if problem and order.status not in _FINAL:
             name = f"{order.number} (ID {label})" if order.number else label
             row = replace(row, problem=f"Order {name} of the shop {self._name} {problem}")

@@ -127,10 +127,9 @@ def test_an_older_order_that_is_paid_and_collected_after_the_connection_is_sold(
     assert (shop.shipped(order), jugs(shop), shop.problems()) == ({"JUG": 2}, (8, 8), [])
 
 
-@pytest.mark.parametrize("platform", ["woocommerce"])
 @pytest.mark.parametrize("is_counted", [False, True])
-def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(connect, is_counted):
-    shop, order = open_with_older_order(connect)
+def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(connect_in_memory, is_counted):
+    shop, order = open_with_older_order(connect_in_memory)
     if is_counted:
         shop.pipeline.client.execute(CountStock("MAIN", "JUG", 8))
         wait(shop)
@@ -148,3 +147,34 @@ def test_completing_an_older_order_leaves_the_stock_that_staff_have_recorded(con
     shop.fake.ship(order)
     wait(shop)
     assert (shop.fake.available("CUP"), shop.problems()) == (20, [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize("first_status", ["completed", "pending"])
+def test_an_older_order_is_deducted_once_whatever_its_first_status(connect_in_memory, first_status):
+    shop = connect_in_memory(start=False, settings=STAFF, follow_stock=True, publish_stock=True)
+    shop.fake.add_product("JUG", stock=10)
+    order = shop.fake.checkout({"JUG": 2}, paid=False)
+    shop.fake.set_status(order, first_status)
+    connect_later(shop)
+    wait(shop)
+    for status in ("completed", "processing", "completed"):
+        shop.fake.set_status(order, status)
+        wait(shop)
+        if status == "processing":
+            assert "count these products if you import it" in shop.problems(order)[0]
+    assert jugs(shop) == (8, 8)
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_partial_shipment_of_an_older_order_stays_off_sale_until_a_count(connect):
+    shop, order = open_with_older_order(connect)
+    shop.fake.ship_part(order, {"JUG": 1}, "DHL1")
+    wait(shop)
+    assert shop.fake.available("JUG") == 8
+    assert "Record a stock count" in shop.problems(order)[0]
+    shop.pipeline.client.execute(CountStock("MAIN", "JUG", 9))
+    shop.advance(3600)
+    wait(shop)
+    assert jugs(shop) == (9, 8)
+    assert "older than the start date" in shop.problems(order)[0]
