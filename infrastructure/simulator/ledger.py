@@ -37,7 +37,7 @@ class Ledger:
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.execute("PRAGMA synchronous = FULL")
         self._db.execute("PRAGMA foreign_keys = ON")
-        self._db.executescript(_read_resource("schema.sql"))
+        self._create_tables()
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
@@ -68,6 +68,9 @@ class Ledger:
         self._db.close()
         if self._lock:
             self._lock.close()
+
+    def _create_tables(self) -> None:
+        self._db.executescript(_read_resource("schema.sql"))
 
 
 def iso_timestamp(at_ms: int) -> str:

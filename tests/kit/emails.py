@@ -1,15 +1,19 @@
 """Render a customer email, or send the emails of a `Shop` to a real SMTP server."""
 
+import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
+from unittest.mock import patch
 
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.settings.loader import load
 from orderwright.application.translations.catalogs import Catalogs
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.gateways.mail import notifier
 from orderwright.infrastructure.gateways.mail.provider import SMTP
 from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.template_files import template_files
@@ -19,6 +23,7 @@ from tests.kit.servers.smtp import SmtpServer, smtp_server
 
 WAREHOUSE = {"name": "Shop", "street": "Weg 1", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 NO_DETAILS = EmailDetails()
+_shared_tls_context = cache(ssl.create_default_context)  # a new one parses all certificate authorities
 
 
 @contextmanager
@@ -31,7 +36,11 @@ def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]
             "ship_from": {"north": WAREHOUSE},
         }
         loaded = load(defaults | settings, environment={})[0]
-        router = replace(shop.router, mail=SMTP.open(AdapterContext(loaded, stack, product_names=product_names)))
+        # With the default settings, the startup check would validate the same built-in templates for every test.
+        check = notifier.find_problems if settings else lambda _renderer: ()
+        with patch.object(notifier, "find_problems", check), patch("ssl.create_default_context", _shared_tls_context):
+            mail = SMTP.open(AdapterContext(loaded, stack, product_names=product_names))
+        router = replace(shop.router, mail=mail)
         links = CustomerLinks.from_settings(loaded)
         shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files, links)
         yield server

@@ -8,6 +8,7 @@ import pytest
 import typer.main
 
 from orderwright.application.diagnostics.log_policy import log_messages
+from orderwright.infrastructure.simulator import ledger
 
 
 @pytest.fixture(autouse=True)
@@ -40,4 +41,21 @@ def _cache_compiled_templates() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(jinja2.Environment, "compile", compile_once)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _copy_empty_ledger() -> Iterator[None]:
+    """Thousands of tests simulate the services in memory, and copying an empty ledger is faster than creating one."""
+    create = ledger.Ledger._create_tables
+    empty = ledger.Ledger(None)
+
+    def copy(new):
+        if new._lock:  # a file, which may have rows
+            create(new)
+        else:
+            empty._db.backup(new._db)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ledger.Ledger, "_create_tables", copy)
         yield

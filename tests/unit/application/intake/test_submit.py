@@ -217,9 +217,11 @@ def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
 
     def peak() -> int:
         tracemalloc.start()
-        report = submit_lines(LargeInvalidFile(), CountingIntake(), SubmitSettings(batch=100))
-        highest = tracemalloc.get_traced_memory()[1]
-        tracemalloc.stop()
+        try:
+            report = submit_lines(LargeInvalidFile(), CountingIntake(), SubmitSettings(batch=100))
+            highest = tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()  # otherwise a failure would slow down all later tests
         assert report.refused == report.read > 5_000
         assert len(report.first_refused) == MAX_REPORTED_REJECTIONS
         return highest

@@ -83,6 +83,13 @@ class IntakeHarness:
         return self.publisher.depth(INTAKE_QUEUE) == 0
 
 
+@pytest.fixture(autouse=True)
+def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise each test would wait half a second until the consumer notices that it must stop."""
+    monkeypatch.setattr(consumer, "POLL_INTERVAL_S", 0.02)
+    monkeypatch.setattr(consumer, "PAUSE_S", 0.02)
+
+
 @pytest.fixture
 def harness() -> Iterator[IntakeHarness]:
     with IntakeHarness(FaultyStore()).open() as harness:
