@@ -139,9 +139,12 @@ class _ConverterCache(dict[Any, list[tuple[str, _Converter]]]):
         self[kind] = converters = [
             (field.name, _BY_FIELD_NAME.get(field.name, public_event))
             for field in (fields(kind) if isinstance(kind, type) and issubclass(kind, Struct) else ())
-            if field.name in _BY_FIELD_NAME or any(self[part] for part in (field.type, *get_args(field.type)))
+            if field.name in _BY_FIELD_NAME or self._has_fields(field.type)
         ]
         return converters
+
+    def _has_fields(self, annotation: object) -> bool:
+        return bool(self[annotation]) or any(map(self._has_fields, get_args(annotation)))
 
 
 _CONVERTERS = _ConverterCache()
