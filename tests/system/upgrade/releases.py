@@ -34,6 +34,7 @@ STORED_FORMATS = {
     14: "a7be917a",
     18: "6a25d5f1",
     21: "3dc026ed",
+    29: "af6b923c",
 }
 """A commit that writes each released format in `formats.md`."""
 
