@@ -48,12 +48,12 @@ class Mutation:
 
 
 def _key_for_every_attempt(call_service: Any) -> Any:
-    def with_fresh_key(self: CallDispatcher, submitted: Any) -> Any:
+    def with_fresh_key(self: CallDispatcher, submitted: Any, caller: Any) -> Any:
         call = submitted.call
         if hasattr(call.request, "key"):
             fresh = structs.replace(call.request, key=f"{call.request.key}~{call.job.epoch}")
             submitted = structs.replace(submitted, call=replace(call, request=fresh, inquire=False))
-        return call_service(self, submitted)
+        return call_service(self, submitted, caller)
 
     return with_fresh_key
 
