@@ -86,7 +86,9 @@ def _count_events(store: HistoryStore, period: Period, now: datetime) -> Iterato
 
     The feed first scans an index for the whole time range, so the count goes backward in ranges that double.
     """
-    count, until, length = 0, period.end, timedelta(hours=1)
+    count = 0
+    until = period.end
+    length = timedelta(hours=1)
     while True:
         latest = min(until, now)
         since = latest - length if latest - period.start > length else period.start
@@ -97,4 +99,5 @@ def _count_events(store: HistoryStore, period: Period, now: datetime) -> Iterato
             yield count
         if since == period.start:
             return
-        until, length = since - timedelta.resolution, 2 * length
+        until = since - timedelta.resolution
+        length *= 2
