@@ -38,7 +38,8 @@ def departures(
     """
     is_completed = order.status == "completed"
     is_older = order.created_at < min(cursor.start, cursor.connected_at)
-    if after.order_id or after.decision == IGNORE or not is_older or not (is_completed or order.shipments):
+    is_decided = after.decision in {IMPORT, IGNORE}  # its parcel books the stock, or staff were told to deduct it
+    if after.order_id or is_decided or not is_older or not (is_completed or order.shipments):
         return
     released = Counter(before.uncounted) - Counter(after.uncounted)
     if is_completed and is_paid_since_connection(order, cursor):  # an unpaid order may have had no reservation

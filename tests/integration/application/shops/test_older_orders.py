@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.shops.older_orders import IGNORE, IMPORT, decide
-from orderwright.commands import CountStock
+from orderwright.commands import AdjustStock, CountStock
 from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.connected import STAFF
 
@@ -178,3 +178,17 @@ def test_a_partial_shipment_of_an_older_order_stays_off_sale_until_a_count(conne
     wait(shop)
     assert jugs(shop) == (9, 8)
     assert "older than the start date" in shop.problems(order)[0]
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_an_older_order_that_cannot_be_imported_is_deducted_only_by_staff(connect_in_memory):
+    shop, order = open_with_older_order(connect_in_memory, street="")
+    choose(shop, [order], IMPORT)
+    wait(shop)
+    [item] = shop.items(order)
+    assert "deduct its stock" in item.action
+    shop.fake.ship(order)
+    wait(shop)
+    shop.pipeline.client.execute(AdjustStock("MAIN", "JUG", -2, reason="shipped by hand"))
+    wait(shop)
+    assert jugs(shop) == (8, 8)
