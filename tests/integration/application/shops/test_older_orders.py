@@ -181,8 +181,8 @@ def test_a_partial_shipment_of_an_older_order_stays_off_sale_until_a_count(conne
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
-def test_an_older_order_that_cannot_be_imported_is_deducted_only_by_staff(connect_in_memory):
-    shop, order = open_with_older_order(connect_in_memory, street="")
+def test_an_older_order_that_cannot_be_imported_is_deducted_only_by_staff(connect):
+    shop, order = open_with_older_order(connect, street="")
     choose(shop, [order], IMPORT)
     wait(shop)
     [item] = shop.items(order)
