@@ -16,7 +16,6 @@ from tests.faults.simulation.order_model import InvariantViolation, Order
 from tests.faults.simulation.stock_model import Stock
 
 MAX_FINDINGS = 50
-ORDER_STREAMS = {"order", "payment", "process", "fulfillment", "returns"}
 
 
 class Oracle:

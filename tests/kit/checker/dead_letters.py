@@ -127,7 +127,7 @@ def _prefix(order_id: str, step: str) -> str:
 
 
 def _was_parked(evidence: Evidence, order_id: str) -> bool:
-    """Return whether a job of the order was parked. Attempts during an outage are restored, so no limit applies."""
+    """Return whether a job of the order was parked. Retries during an outage are not counted, so no limit applies."""
     samples = evidence.watched or []
     return any(
         row["order_id"] == order_id and row.get("parked_on")

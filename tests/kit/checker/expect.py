@@ -2,8 +2,6 @@
 
 from dataclasses import dataclass
 
-ANYTHING = ".*"
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Expect:

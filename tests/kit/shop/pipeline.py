@@ -49,7 +49,6 @@ from tests.kit.shop.faulty_stores import STORE_TIMEOUT_S, FaultyMemory, FaultyPo
 
 S = TypeVar("S", FaultyPostgres, FaultyMemory)
 W = TypeVar("W", bound="RecordingGateway")
-AnyStore = FaultyPostgres | FaultyMemory
 WAREHOUSES = (Warehouse(id="north"),)
 FAST_RETRIES = RetryPolicy(attempts=3, base_s=0.001, cap_s=0.001)
 

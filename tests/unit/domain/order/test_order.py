@@ -34,10 +34,6 @@ def assessed(decision: str) -> orders.RiskAssessed:
     return orders.RiskAssessed(decision=decision, score=7, reasons=("velocity",), at=NOON)  # type: ignore[arg-type]
 
 
-def planned(command: orders.PlanFulfillment) -> orders.FulfillmentPlanned:
-    return orders.FulfillmentPlanned(assignments=command.assignments, backorders=command.backorders, at=command.at)
-
-
 def cancel_lines(*handed_over: str) -> orders.CancelOpenLines:
     return orders.CancelOpenLines(handed_over=frozenset(handed_over), at=LATER)
 

@@ -18,15 +18,12 @@ from orderwright.domain.errors import OutcomeUnknown, StepPaused, Transient, Una
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.service_calls import CallDispatcher, HungCalls
 from orderwright.workers.step_worker.settings import ServiceLimit
 from tests.kit.orders import NOON
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import BlockingGateway, ResultRecorder, email, void
-
-MONEY = Money(amount=100, currency="EUR")
 
 
 @pytest.fixture
