@@ -41,7 +41,7 @@ class CounterMovement(NamedTuple):
     `id` is unique in the shop and never changes. `needs_count` marks a restock whose goods may not be back, such as the
     return of a parcel. The connector ignores such a restock if the order was imported. If it `can_be_undone` in the
     shop, only a stock count confirms it. Units with `reserved_at` are deducted only from an opening stock that was
-    taken after that time, and has not been counted.
+    taken after that time. A count between that time and `at` may include them, so staff must count again.
     """
 
     id: str
@@ -192,7 +192,7 @@ class Product:
     `ProductSkus` replaces `sku` with Orderwright's SKU, and keeps the shop's in `shop_sku`.
     `quantity` is None if the shop does not count its stock separately. `is_elsewhere` means that only other locations
     stock it. `weight_g` is 0 if it has no weight, and can be None unless the caller asked for weights.
-    `raw` is for the adapter.
+    `can_use_parent_stock` marks a variation whose stock its parent product can hold. `raw` is for the adapter.
     """
 
     id: str
@@ -201,6 +201,7 @@ class Product:
     name: str
     quantity: int | None
     uses_parent_stock: bool = False
+    can_use_parent_stock: bool = False
     is_elsewhere: bool = False
     weight_g: int | None = None
     raw: object = field(default=None, repr=False)

@@ -104,7 +104,7 @@ class StockFollower:
         switched = [sku for sku in confirmed if self._needs_switch(current, sku, stock[sku])]
         compared = confirmed.difference(switched)
         for batch in batches(self._switches(current, switched, stock, self.store.units()), BATCH_SIZE):
-            self._switch(current, batch, listed_at)
+            self._switch(current, batch, stock, listed_at)
         self._save(current)
         self._compare_figures(current, compared, stock, listed_at)
         self._check_shop_restore(current, stock)
@@ -167,6 +167,8 @@ class StockFollower:
         for sku, product in current.products.items():
             figure = product.quantity
             row = _weighed(current.rows.get(sku) or ShopStockRow(sku=sku), product)
+            if product.uses_parent_stock and not row.is_counted:  # the units of removed lines went back to the parent
+                row = replace(row, moves=tuple(move for move in row.moves if move < 0))
             if figure is None:
                 if _is_settled(current.rows.get(sku), product):
                     current.put(row)
@@ -222,11 +224,15 @@ class StockFollower:
                 current.errors.append(f"cannot take the stock of {product.sku}, which exceeds {MAX_FIGURE:,} units")
             else:
                 deducted = in_orders[sku]
-                if stock[sku].untracked_at() and sku in current.rows:  # what staff typed includes the earlier orders
+                if _may_have_moved_parent(current, sku, stock[sku]):  # assume the lowest quantity until a count
+                    deducted = -sum(move for move in current.rows[sku].moves if move > 0)
+                elif stock[sku].untracked_at() and sku in current.rows:  # what staff typed includes the earlier orders
                     deducted = min(deducted, max(0, -sum(current.rows[sku].moves)))
                 yield SetTracking(warehouse, product.sku, on_hand=max(0, product.quantity + deducted))
 
-    def _switch(self, current: Round, commands: Sequence[SetTracking], listed_at: datetime) -> None:
+    def _switch(
+        self, current: Round, commands: Sequence[SetTracking], stock: Mapping[str, SkuStock], listed_at: datetime
+    ) -> None:
         try:
             self.handler.execute(StockBatch(commands), actor=f"shop:{self.name}")
         except CommandRefused as refusal:
@@ -234,8 +240,15 @@ class StockFollower:
             return
         for command in commands:
             sku = encode_id(command.sku)
-            current.put(self._first_row(current, sku, listed_at))
+            first = self._first_row(current, sku, listed_at)
             current.entries.append(self._describe(command, current.products[sku]))
+            if _may_have_moved_parent(current, sku, stock[sku]):
+                problem = (
+                    f"The shop {self.name} began to count {command.sku} at about the time that an order for it was "
+                    "placed or changed, so its first quantity may be wrong"
+                )
+                first = self._with_count_request(current, first, stock[sku], problem)
+            current.put(first)
 
     def _first_row(self, current: Round, sku: str, listed_at: datetime) -> ShopStockRow:
         """Return a row that starts from the product's present state."""
@@ -343,11 +356,15 @@ class StockFollower:
         return ""
 
     def _listed(self, current: Round, row: ShopStockRow, stock: SkuStock, difference: int, doubt: str) -> ShopStockRow:
-        """Return the row with a request to count the product, or the first component of a bundle."""
+        """Return the row with a request for a count, because of a difference that was not booked."""
         sku = decode_id(row.sku)
         amount = f"{abs(difference)} x {sku} {'more' if difference > 0 else 'less'}"
         problem = f"The shop {self.name} has {amount} than expected. This was not booked, because {doubt}"
-        current.entries.append(Entry(sku, "problem", problem))
+        return self._with_count_request(current, row, stock, problem)
+
+    def _with_count_request(self, current: Round, row: ShopStockRow, stock: SkuStock, problem: str) -> ShopStockRow:
+        """Return the row with a request to count the product, or the first component of a bundle."""
+        current.entries.append(Entry(decode_id(row.sku), "problem", problem))
         count_sku = stock.recipe[0].sku if stock.recipe else row.sku
         warehouse = self._warehouse(stock)
         return replace(row, problem=problem, problem_since=current.now, count_sku=count_sku, warehouse=warehouse)
@@ -393,6 +410,12 @@ class StockFollower:
 def _weighed(row: ShopStockRow, product: Product) -> ShopStockRow:
     """Return the row with the product's weight, if this read has it."""
     return replace(row, weight_g=row.weight_g if product.weight_g is None else product.weight_g)
+
+
+def _may_have_moved_parent(current: Round, sku: str, stock: SkuStock) -> bool:
+    """Return whether orders have changed while a variation got its own stock. They do not show whose figure they moved."""
+    has_moves = sku in current.rows and bool(current.rows[sku].moves)
+    return has_moves and current.products[sku].can_use_parent_stock and bool(stock.untracked_at())
 
 
 def _is_settled(row: ShopStockRow | None, product: Product) -> bool:

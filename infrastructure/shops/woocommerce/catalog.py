@@ -234,6 +234,7 @@ def _product(item: Resource, parent: Resource | None, unit_g: float | None) -> P
         name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
         quantity=_quantity(item),
         uses_parent_stock=item.get("manage_stock") == "parent",
+        can_use_parent_stock=parent is not None,
         weight_g=None if unit_g is None else _grams(_weight(item) * unit_g),
         raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
     )

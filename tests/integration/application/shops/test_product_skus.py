@@ -12,6 +12,7 @@ from tests.kit.shop.connected import STAFF
 from tests.kit.shop.stock_history import levels
 
 woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+on_postgresql = pytest.mark.parametrize("shirts", ["connect"], indirect=True)  # only it lists requests for a count
 FOLLOW = {"settings": STAFF, "follow_stock": True, "publish_stock": True}
 
 
@@ -203,9 +204,10 @@ def test_a_private_product_ships_and_a_draft_has_no_stock(shop):
 
 
 @pytest.fixture
-def shirts(connect_in_memory):
+def shirts(request, platform):
     """Return a shop whose 18 shirts are counted in the parent product."""
-    shop = connect_in_memory(**FOLLOW, send_refunds=True)
+    connect = request.getfixturevalue(getattr(request, "param", "connect_in_memory"))
+    shop = connect(**FOLLOW, send_refunds=True)
     shop.fake.add_product("SHIRT", stock=18)
     shop.fake.add_variant("SHIRT-M", stock=None)
     return shop
@@ -255,14 +257,46 @@ def test_a_variation_that_gets_its_own_stock_does_not_count_its_open_orders_twic
 
 
 @woocommerce
-def test_an_order_just_after_a_variation_gets_its_own_stock_leaves_the_count_right(shirts):
+@on_postgresql
+@pytest.mark.parametrize(("is_ordered_first", "first_stock"), [(True, 5), (False, 4)])
+def test_an_unread_order_around_a_variation_getting_its_own_stock_needs_a_count(shirts, is_ordered_first, first_stock):
     follow(shirts)
     shirts.order({"SHIRT-M": 2})
+    if is_ordered_first:
+        shirts.fake.checkout({"SHIRT-M": 1})
     shirts.fake.type_stock("SHIRT-M", 5)
-    shirts.fake.checkout({"SHIRT-M": 1})
+    if not is_ordered_first:
+        shirts.fake.checkout({"SHIRT-M": 1})
     follow(shirts)
+    follow(shirts)
+    assert (on_hand(shirts, "SHIRT-M"), shirts.fake.available("SHIRT-M")) == ([first_stock], first_stock - 3)
+    [item] = shirts.items()
+    shirts.pipeline.client.execute(c.CountStock(item.actions[0].warehouse, "SHIRT-M", 5))
     follow(shirts)
     assert (on_hand(shirts, "SHIRT-M"), shirts.fake.available("SHIRT-M"), shirts.problems()) == ([5], 2, [])
+
+
+@woocommerce
+@on_postgresql
+def test_a_line_that_was_removed_long_before_a_variation_gets_its_own_stock_needs_no_count(shirts):
+    follow(shirts)
+    order = shirts.order({"SHIRT-M": 2, "CUP": 1}, paid=False)
+    shirts.fake.set_quantity(order, "SHIRT-M", 0)
+    follow(shirts)
+    shirts.fake.type_stock("SHIRT-M", 5)
+    follow(shirts)
+    assert (on_hand(shirts, "SHIRT-M"), shirts.problems()) == ([5], [])
+
+
+@woocommerce
+@on_postgresql
+def test_a_cancellation_just_after_a_variation_gets_its_own_stock_needs_a_count(shirts):
+    follow(shirts)
+    order = shirts.order({"SHIRT-M": 2}, paid=False)
+    shirts.fake.type_stock("SHIRT-M", 5)
+    shirts.fake.set_status(order, "cancelled")
+    follow(shirts)
+    assert (on_hand(shirts, "SHIRT-M"), [item.kind for item in shirts.items()]) == ([5], ["stock_check"])
 
 
 @woocommerce
