@@ -34,6 +34,7 @@ class CounterSales:
     """The counter of the shop `name`. It sells from `warehouse`, or else from the only warehouse that has the SKU.
 
     The return of a parcel that Orderwright has not shipped needs an operator's confirmation, unless it `trusts_restocks`.
+    That is the setting `follow_stock`, without which the goods of an older order are also left to staff.
     """
 
     name: str
@@ -56,8 +57,10 @@ class CounterSales:
         booked = []
         unconfirmed = []
         unbooked = Counter[str]()
-        movements = [*order.counter_movements, *older_orders.departures(before, row, order, cursor)]
-        for movement in _without_bundles(self.handler, movements, since=cursor.connected_at):
+        departed = older_orders.departures(before, row, order, cursor) if self.trusts_restocks else ()
+        for movement in _without_bundles(
+            self.handler, [*order.counter_movements, *departed], since=cursor.connected_at
+        ):
             if movement.needs_count and row.order_id:  # the imported order gets a return instead
                 continue
             description = _describe(movement)
@@ -167,7 +170,7 @@ class _AdjustForCounter(AdjustStock):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
-        """Change nothing if a later count covers the movement, and refuse if a later manual adjustment may."""
+        """Change nothing if a later count covers the movement, and refuse if an adjustment or earlier count may."""
         [command] = commands
         stream = command.stream()
         at = min(command.movement.at, context.now)
@@ -177,7 +180,9 @@ class _AdjustForCounter(AdjustStock):
             return [StockPlan()]
         if command.movement.reserved_at:
             since_reservation = _later_stock(context, stream, command.movement.reserved_at)
-            if since_reservation.is_counted() or not since_reservation.opened_at():
+            if since_reservation.is_counted():  # the goods may have left long before the shop showed that
+                raise CommandRefused("the last count may have included these units. Record a stock count of the SKU")
+            if not since_reservation.opened_at():
                 return [StockPlan()]
             later = since_reservation
         if command.movement.needs_count:

@@ -28,6 +28,11 @@ def is_paid_since_connection(order: OrderSnapshot, cursor: ShopCursor) -> bool:
     return order.paid_at is not None and order.paid_at >= cursor.connected_at
 
 
+def has_listed_departure(row: ShopOrderRow) -> bool:
+    """Return whether an older order's `uncounted` units have left and await a count, instead of being reserved."""
+    return bool(row.uncounted and row.problem) and not (row.decision or row.failures)
+
+
 def departures(
     before: ShopOrderRow, after: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor
 ) -> Iterator[CounterMovement]:
@@ -42,8 +47,8 @@ def departures(
     if after.order_id or is_decided or not is_older or not (is_completed or order.shipments):
         return
     released = Counter(before.uncounted) - Counter(after.uncounted)
-    if is_completed and is_paid_since_connection(order, cursor):  # an unpaid order may have had no reservation
-        released |= Counter(order.reserved)
+    if is_completed and is_paid_since_connection(order, cursor) and not has_listed_departure(before):
+        released |= Counter(order.reserved)  # an unpaid order may have had no reservation
     is_in_doubt = not is_completed or bool(order.refunded)
     for sku, quantity in sorted(released.items()):
         yield CounterMovement(

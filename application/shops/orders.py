@@ -224,7 +224,8 @@ class ShopOrders:
         """
         # A row has `uncounted` units if an earlier read found goods that the shop had reserved for this order.
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
-        was_unpaid = bool(row.uncounted) and not row.decision and older_orders.is_paid_since_connection(order, cursor)
+        was_reserved = bool(row.uncounted) and not older_orders.has_listed_departure(row)
+        was_unpaid = was_reserved and not row.decision and older_orders.is_paid_since_connection(order, cursor)
         is_missed = order.status == "completed" and (was_open or was_unpaid or row.decision == older_orders.IMPORT)
         if row.decision == older_orders.IGNORE:
             return self._not_imported(row, order, why="ignored by an operator")

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.shops.older_orders import IGNORE, IMPORT, decide
 from orderwright.commands import AdjustStock, CountStock
 from orderwright.domain.errors import CommandRefused
@@ -127,16 +128,65 @@ def test_an_older_order_that_is_paid_and_collected_after_the_connection_is_sold(
     assert (shop.shipped(order), jugs(shop), shop.problems()) == ({"JUG": 2}, (8, 8), [])
 
 
-@pytest.mark.parametrize("is_counted", [False, True])
-def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(connect_in_memory, is_counted):
+def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(connect_in_memory):
     shop, order = open_with_older_order(connect_in_memory)
-    if is_counted:
-        shop.pipeline.client.execute(CountStock("MAIN", "JUG", 8))
-        wait(shop)
     shop.fake.ship(order)
     wait(shop)
     shop.sync(since=shop.start + timedelta(hours=1))
     assert (shop.id(order), jugs(shop), shop.problems()) == ("", (8, 8), [])
+
+
+def count(shop, warehouse, sku, quantity):
+    """Record a count, and wait until the connector has read the listed orders again."""
+    shop.advance(60)
+    shop.pipeline.client.execute(CountStock(warehouse, sku, quantity))
+    shop.advance(3600)
+    wait(shop)
+
+
+@pytest.mark.parametrize("counted", [8, 10])
+def test_a_count_before_the_completion_of_an_older_order_must_be_repeated(connect_in_memory, counted):
+    shop, order = open_with_older_order(connect_in_memory)
+    count(shop, "north", "JUG", counted)
+    shop.fake.ship(order)
+    for _ in range(2):
+        shop.advance(3600)
+        wait(shop)
+        assert jugs(shop) == (counted, counted - 2)
+        assert "Record a stock count" in shop.problems(order)[0]
+    count(shop, "north", "JUG", 8)
+    assert (shop.id(order), jugs(shop), shop.problems()) == ("", (8, 8), [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize("sku", ["CUP", "SET"])
+def test_an_older_order_that_is_paid_at_its_completion_waits_only_for_the_count(connect, sku):
+    shop = connect(start=False, settings=STAFF, follow_stock=True, publish_stock=True, include_unpaid=True)
+    shop.pipeline.client.set_bundle("SET", [BundleComponent(sku=part, quantity=1) for part in ("CUP", "TEA")])
+    shop.fake.add_product("SET", stock=20)
+    order = shop.fake.checkout({sku: 2}, method="cod")
+    connect_later(shop)
+    count(shop, "MAIN", "CUP", 20)
+    shop.fake.ship(order)
+    for _ in range(2):
+        shop.advance(3600)
+        shop.settle()
+        assert (shop.id(order), shop.fake.available("CUP")) == ("", 18)
+    count(shop, "MAIN", "CUP", 18)
+    assert (shop.fake.available("CUP"), shop.problems()) == (18, [])
+
+
+@pytest.mark.parametrize("warehouses", [["MAIN"], ["MAIN", "SOUTH"]])
+def test_without_follow_stock_completing_an_older_order_books_and_asks_nothing(connect, warehouses):
+    settings = STAFF | {"warehouses": [{"id": name} for name in warehouses]}
+    shop = connect(start=False, settings=settings, publish_stock=True)
+    order = shop.fake.checkout({"CUP": 2})
+    connect_later(shop)
+    for warehouse in warehouses:
+        count(shop, warehouse, "CUP", 20)
+    shop.fake.ship(order)
+    wait(shop)
+    assert (shop.fake.available("CUP"), shop.problems()) == (20 * len(warehouses), [])
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
