@@ -36,6 +36,8 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
     result: list[Button] = []
     for action in sorted(actions, key=lambda action: action.name is ActionName.DISMISS):
         route, title, target = _ANSWERS.get(action.when) or _BUTTONS[action.name]
+        if action.name is ActionName.SETTLE and action.amount is None:  # staff may have nothing to repay
+            title = "Record as settled"
         button = Button(route, title.format(sku=decode_id(action.sku)), _targets(action)[target])
         is_second_choice = target == "uncompensated" and any(other.route == route for other in result)
         if not (button in result or is_second_choice):

@@ -68,10 +68,10 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
 
 
 def settle(context: RequestContext, order_id: str) -> ViewResult:
-    """Record that the shop paid the customer outside the gateway."""
+    """Record that the shop paid the customer outside the gateway, or that nothing is left to pay."""
     key, how = context.request.form.get("item", ""), required_reason(context.request)
     command = SettleMoneyOwed(order_id, item=key, note=how)
-    return confirm_on_order(context, command, "Recorded as paid.", "Record a manual repayment")
+    return confirm_on_order(context, command, "Recorded as settled.", "Close the item")
 
 
 def _item(context: RequestContext, order_id: str) -> Item | None:

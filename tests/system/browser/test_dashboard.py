@@ -242,7 +242,7 @@ def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, u
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside="P-1")
     user.confirm("Ship 2 \u00d7 MUG and charge €5.00")
-    user.click_link("Missing units", beside="P-2")
+    user.click_link("Shelf is empty", beside="P-2")
     user.fill("1", "of 2")
     user.click_button("Review")
     user.click_button("Confirm")

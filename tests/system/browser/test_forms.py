@@ -65,7 +65,7 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
 def test_short_pick_names_the_whole_write_off(shop, user):
     shop.process_orders("SHORT", sku="JUG")
     user.click_link("Warehouse")
-    user.click_link("Missing units", beside="SHORT")
+    user.click_link("Shelf is empty", beside="SHORT")
     user.fill("1" + Keys.ENTER, "of 2")
     assert shop.on_hand("JUG") == 80
     user.confirm(f"Report 1 {TIMES} JUG missing and write off 79 {TIMES} JUG at MAIN")
@@ -104,7 +104,7 @@ def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     user.click_link("Home")
     user.click_link("Record repayment", beside="GIFT")
     user.fill("card topped up" + Keys.ENTER, "How the customer was paid")
-    user.confirm("Record a manual repayment and settle €20.00")
+    user.confirm("Close the item and settle €20.00")
     assert shop.ledger("refunds", "GIFT") == []
     user.visit("/")
     assert "GIFT" not in user.text()

@@ -3,12 +3,16 @@
 import re
 from datetime import datetime, timedelta
 
+import pytest
+
 from orderwright import Client, commands
 from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.reports import sales_journal
 from orderwright.application.time_input import start_of_day
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process import Policy
+from orderwright.domain.process.core.events import MoneyOwedSettled
 from tests.kit.corpus import document
 from tests.kit.orders import CUPS, POT
 from tests.kit.postgres.projections import catch_up
@@ -158,6 +162,27 @@ def test_the_repayment_form_warns_against_paying_what_the_shop_may_have_refunded
     drive(shop, lambda: shop.closed("imported", "direct"), wake_ready_jobs=True)
     assert "do not pay it again" in admin.page("/settle/imported?item=outside-4499").text
     assert "do not pay it again" not in admin.page("/settle/direct?item=outside-4499").text
+    assert "Record repayment" in admin.page("/order/direct").text
+
+
+@pytest.mark.parametrize("change", ["refunded", "fulfilled"])
+def test_staff_settle_an_order_that_the_shop_has_handled_without_stating_a_repayment(shop, admin, change):
+    shop.place("o1", settled=(SettledElsewhere(by="PayPal", amount=4499),))
+    shop.handler.execute(FlagShopChange("o1", change=change), actor="import")
+    shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+    assert "Record as settled" in admin.page("/order/o1").text
+    assert "why nothing is owed" in admin.page("/settle/o1?item=outside-4499").text
+
+    review = admin.review("/order/o1", "/settle/o1", note=f"{change} in the shop")
+    assert "repayment" not in review.text
+    assert "Recorded as settled." in admin.follow(admin.confirm(review))
+
+    history = list(shop.store.read_orders(["o1"]))
+    assert [row.event.notify for row in history if isinstance(row.event, MoneyOwedSettled)] == [False]
+    journal = [(entry.type, entry.repaid) for _, _, entry in sales_journal.entries("o1", history)]
+    assert journal == [("prepayment_refund", 4499)]
 
 
 def test_an_order_is_described_in_shop_words(shop, admin):

@@ -93,6 +93,14 @@ def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresPipeline, pack
     assert shop.event_types("o1").count("ShortPicked") == 2
 
 
+def test_a_packer_whose_shelf_is_not_empty_is_offered_a_count(shop: PostgresPipeline, packer: Browser) -> None:
+    assert "Shelf is empty" in packer.page("/warehouse").text
+    assert "/stock/count?warehouse=north" in packer.get("/short/1/o1").text
+    values = {"sku": "cup", "quantity": "8", "packed_included": "yes", "confirm": "on"}
+    assert "Stock counted." in packer.follow(packer.submit("/short/1/o1", "/stock/count", **values))
+    assert "ShortPicked" not in shop.event_types("o1")
+
+
 def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresPipeline, packer: Browser) -> None:
     assert packer.page("/slips").text.count("Oslo") == 2
     slip = packer.page("/slip/1/o2").text
