@@ -247,7 +247,7 @@ class BatchShipper:
         events = tuple(type(event).__name__ for _, event in change.events)
         result = CommandResult(status=Status.APPLIED, effect=command.effect(change), events=events)
         plan = PlannedShipment(shipment, result=result, contents=_contents(view, number), question=question)
-        plan = replace(plan, payment=payment_on_delivery(view, number))
+        plan = replace(plan, payment=payment_on_delivery(view, number, tracking=command.tracking))
         plan = replace(plan, is_label_unprinted=awaits_printing(view, number, "label"))
         plan = replace(plan, lacks_tracking=not change.after.fulfillments[number].is_numbered)
         plan = replace(plan, is_unprinted=self.asks_packer and parcel_state(view, number).stage == "to_print")

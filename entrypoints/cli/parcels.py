@@ -130,7 +130,7 @@ def _special(entry: "PickListEntry") -> str:
     """Describe what the packer must not overlook."""
     parts = [f"CHANGED: if it is packed, {entry.change}"] if entry.change else []
     parts += [f"CHANGED: {entry.reprint}"] if entry.reprint else []
-    parts += [entry.payment.instruction] if entry.payment else []
+    parts += [entry.payment.staff_instruction] if entry.payment else []
     parts += ["EXPRESS"] if entry.service == "express" else []
     parts += [f"BUNDLE {quantity} x {sku}" for _, sku, _, quantity, _ in entry.bundles]
     parts += [f'PERSONALIZED {sku}: "{text}"' for _, sku, text in entry.texts]
@@ -215,10 +215,10 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         correct=correct,
         answered=confirm,
     )
-    return _hand_over(cli, request)
+    return _hand_over(cli, request, tracking=request.tracking)
 
 
-def _hand_over(cli: Cli, request: "OrderCommand") -> int:
+def _hand_over(cli: Cli, request: "OrderCommand", *, tracking: str = "") -> int:
     """Run a command that ships or hands out one parcel, and print what the customer must pay on delivery."""
     from orderwright.domain.id_encoding import encode_id
     from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
@@ -231,8 +231,8 @@ def _hand_over(cli: Cli, request: "OrderCommand") -> int:
     code = report(cli, request, result)
     number = result.effect.parcel or 0
     is_known = result.applied and number in before.fulfillments
-    if is_known and (payment := payment_on_delivery(before, number, result.effect.units)):
-        cli.echo(f"{request.order_id} parcel {number}: {payment.instruction}")
+    if is_known and (payment := payment_on_delivery(before, number, result.effect.units, tracking=tracking)):
+        cli.echo(f"{request.order_id} parcel {number}: {payment.staff_instruction}")
     return code
 
 
@@ -260,7 +260,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
             if plan.lacks_tracking:
                 without_tracking.append(plan.shipment.name)
             if plan.payment and result.applied:
-                to_collect.append(f"{plan.shipment.name}: {plan.payment.instruction}")
+                to_collect.append(f"{plan.shipment.name}: {plan.payment.staff_instruction}")
             return result
 
         _warn_to_pull(cli, runtime.queries.pick_list.to_pull())

@@ -33,11 +33,14 @@ class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
     - `collect`: the customer pays `amount` on delivery.
     - `check`: the order is cash on delivery, but a person must find out the amount, because of `reason`.
     - `unpaid`: the shop awaits another kind of payment, such as a bank transfer.
+
+    `has_bought_label` means that the parcel has a label from Orderwright, which never requests cash on delivery.
     """
 
     kind: Literal["collect", "check", "unpaid"]
     amount: Money | None = None
     reason: str = ""
+    has_bought_label: bool = False
 
     @property
     def instruction(self) -> str:
@@ -47,9 +50,25 @@ class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
             return f"Check what to collect: {self.reason}"
         return "Imported unpaid, but not as cash on delivery"
 
+    @property
+    def staff_instruction(self) -> str:
+        """The instruction with a warning about the label. The packing slip omits it, because the customer reads that."""
+        if not self.has_bought_label:
+            return self.instruction
+        return Text(
+            self.instruction,
+            ". Orderwright bought the label without cash on delivery, so buy one in the carrier's portal and report "
+            "its tracking number",
+        )
 
-def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = ()) -> PaymentOnDelivery | None:
-    """Return None if the parcel is paid for, cancelled or has left. `units` are those of a partial shipment."""
+
+def payment_on_delivery(
+    view: OrderView, number: int, units: Sequence[Units] = (), *, tracking: str = ""
+) -> PaymentOnDelivery | None:
+    """Return None if the parcel is paid for, cancelled or has left.
+
+    `units` are those of a partial shipment, and `tracking` is the number that staff report with a shipment.
+    """
     placed = view.placed
     if not (placed.cash_on_delivery or was_imported_unpaid(view)):
         return None
@@ -59,10 +78,13 @@ def payment_on_delivery(view: OrderView, number: int, units: Sequence[Units] = (
     if not placed.cash_on_delivery:
         is_recorded = view.process.receipts and not outside_account(view).awaited
         return None if is_recorded else PaymentOnDelivery(kind="unpaid")
+    has_bought_label = bool(parcel.tracking) and parcel.followed and tracking in {"", parcel.tracking}
     if reason := doubt(view):
-        return PaymentOnDelivery(kind="check", reason=reason)
+        return PaymentOnDelivery(kind="check", reason=reason, has_bought_label=has_bought_label)
     amount = parcel_cash.shares(view, {number: by_line(units)}).get(number)
-    return PaymentOnDelivery(kind="collect", amount=view.money(amount)) if amount else None
+    if not amount:
+        return None
+    return PaymentOnDelivery(kind="collect", amount=view.money(amount), has_bought_label=has_bought_label)
 
 
 def due_for_parcel(view: OrderView, number: int) -> int:

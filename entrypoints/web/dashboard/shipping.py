@@ -191,7 +191,7 @@ def _confirm(
     data: dict[str, object] = {"payment": payment_on_delivery(view, number)}
     data["lagging_shops"] = context.runtime.queries.lagging_shops()
     if isinstance(command, commands.ShipParcel):
-        data["payment"] = payment_on_delivery(view, number, as_units(view, command.lines))
+        data["payment"] = payment_on_delivery(view, number, as_units(view, command.lines), tracking=command.tracking)
         data["lacks_tracking"] = not (command.tracking or view.fulfillments[number].is_numbered)
     return replace(page, data={**page.data, **data})
 

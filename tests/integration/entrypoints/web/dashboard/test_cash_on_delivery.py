@@ -77,6 +77,28 @@ def test_the_commands_that_hand_over_a_parcel_say_what_to_collect(dashboard, dat
     assert "sent parcel 1: Collect EUR 14.99" in run("shipped sent --line 1:3")
 
 
+def test_staff_are_warned_that_a_bought_label_collects_nothing(admin, database):
+    def run(line):
+        return CliRunner().invoke(app, ["parcels", *line.split()], env={"DATABASE_URL": database}).output
+
+    warning = "bought the label without cash on delivery"
+    for path in ("/warehouse", "/warehouse/parcel/1/sent", "/pack/1/sent", "/shipped/1/sent"):
+        assert admin.get(path).text.count(warning) == 1, path
+    assert warning in admin.post("/shipped/1/sent", REVIEW).text
+    assert warning in admin.post("/ship-parcels/preview", {"parcel": "sent/1"}).text
+    for line in ("list", "shipped sent --dry-run", "shipped sent transfer --dry-run"):
+        assert warning in run(line), line
+
+    for text in (
+        admin.get("/slip/1/sent").text,
+        admin.get("/collected/1/pickup").text,
+        admin.post("/shipped/1/sent", REVIEW | {"tracking": "1Z999", "carrier": "UPS"}).text,
+        run("shipped sent --tracking 1Z999 --carrier UPS"),
+    ):
+        assert "44.99" in text
+        assert warning not in text
+
+
 def test_the_review_of_a_refused_parcels_refund_names_no_amount_to_pay(shop, admin):
     shop.handler.execute(ShipParcel("sent"), actor="test")
     drive(shop, lambda: shop.view("sent").payment.captured, wake_ready_jobs=True)
