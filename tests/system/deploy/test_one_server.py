@@ -10,11 +10,13 @@ from tests.kit.waiting import await_that
 from tests.system.deploy.manifests import is_command
 from tests.system.deploy.one_server import (
     ORDERWRIGHT,
+    PROCESSES,
     PROGRAM,
     UPGRADE_GUIDE,
     await_closed_orders,
     destroy,
     install_separate_processes,
+    install_units,
     is_streamed,
     restore,
     submit,
@@ -43,6 +45,24 @@ def test_the_unit_for_one_process_has_the_restrictions_of_the_separate_units() -
         return (UNITS / name).read_text().split("\nUser=")[1].partition("[Install]")[0]
 
     assert service_section("orderwright.service") == service_section("orderwright@.service").replace("%i", "run")
+
+
+@pytest.mark.process
+@pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason())
+def test_the_single_service_cannot_start_after_the_switch_to_separate_processes(tmp_path: Path) -> None:
+    """The real `systemd-analyze` evaluates the assertion, because the fake `systemctl` ignores it."""
+    may_start = "systemd-analyze condition --unit=orderwright.service"
+    with Sandbox(tmp_path) as sandbox:
+        install_units(sandbox)
+        sandbox.run_script("sed -i 's|^ExecStart=.*|ExecStart=/bin/true|' /etc/systemd/system/orderwright*.service")
+        sandbox.run_script(f"systemctl enable orderwright.service orderwright.target; {may_start}")
+
+        [switch] = PROCESSES.shell_blocks_under("Use systemd")
+        sandbox.run_script(switch)
+        sandbox.run_script("cp -r /opt/orderwright/source/deploy/systemd/. /etc/systemd/system")  # as in an upgrade
+        assert "orderwright.target failed" in sandbox.run_script(f"{may_start} 2>&1", code=1)
+
+        sandbox.run_script(f"systemctl disable --now orderwright.target; {may_start}")
 
 
 @pytest.mark.process
