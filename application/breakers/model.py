@@ -46,7 +46,11 @@ class Limits:
     release_floor: float = 2.0
     least_factor: float = 0.25
     burst_s: float = 0.15
-    idle_s: float = 0.25
+    idle_s: float = 0.1
+    """Recovery ends when the backlog is down to this many seconds of jobs, which arrive between two grants anyway.
+
+    Those jobs then start at once. The last ones are retries of two requests each, so more would cause a spike.
+    """
     recovery_time_factor: float = 5.0
     doubling_s: float = 20.0
     pause_s: float = 1.0

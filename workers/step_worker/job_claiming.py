@@ -23,6 +23,7 @@ other job is interrupted.
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
+from math import ceil
 
 from orderwright.application.breakers.model import State
 from orderwright.application.diagnostics.failpoints import reach
@@ -39,6 +40,7 @@ from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
 GRANT_INTERVAL_S = 0.1
 IDLE_GRANT_INTERVAL_S = 1.0
+REQUESTS_PER_RETRY = 2  # a status lookup, and then the request itself
 MAX_WAKEUP_WAIT_S = 10.0
 SESSION_S = 1.0
 COOLDOWN_FACTOR = 4.0
@@ -261,25 +263,28 @@ class Claims:
             if self._poison_jobs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
-            claimed = self._claim_promising(dependency, granted, steps)
-            claimed += self._claim_round_robin(dependency, granted - claimed, steps)
+            claimed = self._claim_promising_first(dependency, granted, steps)
             if granted and not claimed:
                 claimed = self._poison_jobs.probe(steps)
             grants.return_unused(dependency, granted - claimed)
             interval_s = IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
             self._next_grant_at[dependency] = now + interval_s
 
-    def _claim_promising(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+    def _claim_promising_first(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
         """Give a breaker's grants to the jobs that are most likely to succeed, ahead of failing orders."""
         state = self._deps.breakers.cached(dependency).state
         if not granted or state is State.CLOSED:
-            return 0
+            return self._claim_round_robin(dependency, granted, steps)
         claimed = 0
         if state is State.HALF_OPEN:
             half = int(granted / 2 + self._deps.random())  # rounded at random, because there may be only one permit
             probes = self._claim_and_track(lambda: self._deps.store.claim_probes(half, steps, self._deps.lease.current))
             claimed = len(probes)
-        return claimed + self._claim_round_robin(dependency, granted - claimed, steps, untried=True)
+        claimed += self._claim_round_robin(dependency, granted - claimed, steps, untried=True)
+        retries = granted - claimed
+        if state is State.RECOVERING:  # a grant then stands for one request
+            retries = ceil(retries / REQUESTS_PER_RETRY)
+        return claimed + self._claim_round_robin(dependency, retries, steps)
 
     def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step], *, untried: bool = False) -> int:
         """Distribute grants round-robin over the steps that have due jobs.

@@ -142,6 +142,12 @@ def test_unused_tokens_are_returned() -> None:
     assert after(used, (12, ReturnGrants(tokens=10))).tokens == pytest.approx(used.tokens + 10)
 
 
+def test_the_last_retries_of_a_recovery_cause_no_spike() -> None:
+    breaker = recovering(normal_rate=100.0)
+    released = max(jobs for jobs in range(100) if not after(breaker, (12, BacklogMeasured(backlog=jobs))).is_limited())
+    assert breaker.release_rate + 2 * released <= 150  # a retry makes a status lookup and a request
+
+
 def test_recovery_ends_when_backlog_is_empty() -> None:
     assert after(recovering(), (12, BacklogMeasured(backlog=500))).state is State.RECOVERING
     closed = after(recovering(), (12, BacklogMeasured(backlog=0)))
