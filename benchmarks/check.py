@@ -1,12 +1,12 @@
 """Performance regression check. Exits with status 1 if a ratio exceeds its limit.
 
 The machine may be slow or busy, so the check compares measurements from the same run, mostly of CPU time. It uses the
-best of two interleaved rounds and generous limits. The `--spoil` option verifies the check itself by making every
+best of three interleaved rounds and generous limits. The `--spoil` option verifies the check itself by making every
 insert into the preloaded database scan thousands of events.
 
 The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
-The others come from one short round of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`. The
-deployments of `checkout` store label files, and one further run without them gives their cost.
+The others come from short runs of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`. Those of `checkout`
+are the longest, and have one round. They store label files, and one further run without them gives their cost.
 
 Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts, and the provider requests of
 `benchmarks.waiting`, do not depend on the speed of the machine.
@@ -31,7 +31,7 @@ from benchmarks.machine_baselines import commits
 from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, add_past_and_today, preloaded_database
 from benchmarks.reconcile import reconcile_cpu_s
 
-ROUNDS = 2
+ROUNDS = 3
 ORDERS = 400
 PRELOADED_EVENTS = 60_000
 COMMITS_S = 2.0
@@ -55,18 +55,22 @@ class Ratio:
 
 def measure_ratios(*, spoil: bool) -> list[Ratio]:
     case = Case(name="", orders=ORDERS)
-    empty, preloaded = list[Figures](), list[Figures]()
+    empty = list[Figures]()
+    preloaded = list[Figures]()
+    backorder_costs = list[float]()
     with preloaded_database(PRELOADED_EVENTS) as store:
         if spoil:
             with psycopg.connect(store) as connection:
                 connection.execute(SLOW_TRIGGER)
         for number in range(ROUNDS):
+            backorder_costs.append(sum(measure_backorders(case).cost_us))
             empty.append(measure(case))
             preloaded.append(process_orders(store, case, NEXT_ORDER_NUMBER + number * ORDERS))
-    cost, commit_us, backorders = _cost(empty), commits(COMMITS_S)[1], measure_backorders(case)
+    cost = _cost(empty)
+    _, commit_us = commits(COMMITS_S)
     slowdown = max(result.flow_per_s for result in empty) / max(result.flow_per_s for result in preloaded)
     with fresh_database() as dsn:
-        instant, outage = measure_steps(dsn, orders=ORDERS, rounds=1)
+        instant, outage = measure_steps(dsn, orders=ORDERS, rounds=ROUNDS)
     return [
         Ratio(
             name=f"CPU time per order, {PRELOADED_EVENTS:,} preloaded events / none",
@@ -74,11 +78,7 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
             bound=1.5,
         ),
         Ratio(name=f"elapsed time, {PRELOADED_EVENTS:,} preloaded events / none", value=slowdown, bound=2.5),
-        Ratio(
-            name="CPU time per order, backorder / new order",
-            value=sum(backorders.cost_us) / cost,
-            bound=1.5,
-        ),
+        Ratio(name="CPU time per order, backorder / new order", value=min(backorder_costs) / cost, bound=1.5),
         Ratio(name="CPU time per order / per single-row commit", value=cost / commit_us, bound=25),
         Ratio(name="CPU time per order, instant custom step / none", value=instant.cpu_time, bound=1.5),
         Ratio(name="elapsed time of other orders, custom step down / up", value=1 / outage.throughput, bound=2.5),
