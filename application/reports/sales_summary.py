@@ -29,13 +29,15 @@ class Sums:
     """The sums of some rows in one currency, in minor units.
 
     `sales` is the `total` of the shipments and replacements, and `refunds` that of all other rows, so it is usually
-    negative. `returned` is `refunded + repaid + charged_back`. The other fields are the columns of the same name.
+    negative. Each has its own sum of `tax_unknown_for`, because the two would cancel out. `returned` is
+    `refunded + repaid + charged_back`. The other fields are the columns of the same name.
     """
 
     sales: int = 0
     refunds: int = 0
     tax: int = 0
-    tax_unknown_for: int = 0
+    sales_with_unknown_tax: int = 0
+    refunds_with_unknown_tax: int = 0
     paid_elsewhere: int = 0
     returned: int = 0
 
@@ -49,10 +51,11 @@ class Sums:
 
         if row.type in {"shipment", "replacement"}:
             self.sales += minor(row.total)
+            self.sales_with_unknown_tax += minor(row.tax_unknown_for)
         else:
             self.refunds += minor(row.total)
+            self.refunds_with_unknown_tax += minor(row.tax_unknown_for)
         self.tax += minor(row.tax)
-        self.tax_unknown_for += minor(row.tax_unknown_for)
         self.paid_elsewhere += minor(row.paid_elsewhere)
         self.returned += minor(row.refunded + row.repaid + row.charged_back)
 

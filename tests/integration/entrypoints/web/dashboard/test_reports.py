@@ -71,6 +71,18 @@ def test_the_totals_equal_the_sums_of_the_downloaded_file(admin):
     assert "no sales or refunds" in admin.page(f"{PERIOD}&to=2020-12-31").text
 
 
+def test_sales_and_refunds_with_unknown_tax_do_not_cancel_out(shop, admin):
+    shop.receive("cup")
+    shop.place_lines("untaxed", CUPS)
+    shop.worker()
+    drive(shop, lambda: shop.closed("untaxed"), wake_ready_jobs=True)
+    shop.handler.execute(commands.RefundOrder("untaxed", amount=1499), actor="staff")
+    drive(shop, lambda: "Refunded" in shop.event_types("untaxed"), wake_ready_jobs=True)
+    page = admin.get(PERIOD).text
+    assert f"No tax is stated for {money(1499, 'EUR')} of the sales" in page
+    assert f"No tax is stated for {money(-1499, 'EUR')} of the refunds" in page
+
+
 @pytest.mark.usefixtures("sales")
 @pytest.mark.parametrize("limit", [Limit(events=4, seconds=60), Limit(events=100, seconds=0)])
 def test_a_period_past_the_limit_shows_no_partial_totals_and_can_be_downloaded(admin, monkeypatch, limit):
