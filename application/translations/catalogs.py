@@ -95,7 +95,12 @@ def load_catalogs(settings: Settings) -> Catalogs:
     own, problems = read_directory(settings.customer_translations)
     for problem in problems:
         log.warning("a catalog has an error, so texts fall back", reason=str(problem))
-    return Catalogs(language=settings.mail_language, own={**_only_catalogs(own), **own})
+    return shop_catalogs(settings.mail_language, own)
+
+
+def shop_catalogs(language: str, own: Mapping[str, Texts]) -> Catalogs:
+    """Combine the built-in texts with the result of `read_directory`."""
+    return Catalogs(language=language, own={**_only_catalogs(own), **own})
 
 
 def read_directory(directory: Path | None) -> tuple[dict[str, Texts], list[FileProblem]]:

@@ -56,13 +56,13 @@ def _email_design(settings: Settings) -> Iterable["Finding"]:
     if not settings.mail_templates:
         return ()
     from orderwright.application.doctor.customer_messages import plain_design
-    from orderwright.application.translations.catalogs import Catalogs, read_directory
+    from orderwright.application.translations.catalogs import read_directory, shop_catalogs
     from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer
     from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
     from orderwright.infrastructure.gateways.mail.template_files import template_files
 
     files = template_files(settings.mail_templates)
-    catalogs = Catalogs(language=settings.mail_language, own=read_directory(settings.customer_translations)[0])
+    catalogs = shop_catalogs(settings.mail_language, read_directory(settings.customer_translations)[0])
     try:
         renderer = EmailRenderer(files, shop="", catalogs=catalogs)
     except Misconfigured:

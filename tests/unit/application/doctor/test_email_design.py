@@ -31,8 +31,9 @@ def test_one_template_causes_a_warning_without_an_alert(findings):
     assert select_alerts([finding]) == {}
 
 
-def test_an_empty_catalog_ends_the_advice_about_its_language(findings):
-    [finding] = findings("templates/en/refunded.txt", "catalogs/fr.po")
+@pytest.mark.parametrize("name", ["fr.po", "fr_FR.po"])
+def test_an_empty_catalog_ends_the_advice_about_its_language(findings, name):
+    [finding] = findings("templates/en/refunded.txt", f"catalogs/{name}")
     assert finding.why.endswith(": en/refunded")
     assert "fr.po" not in finding.fix
 
