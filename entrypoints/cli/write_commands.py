@@ -168,7 +168,7 @@ def describe(operation: str, result: "CommandResult", *, dry_run: bool, duplicat
     unchanged = "nothing changed" if result.notice else "nothing to do"
     match result.status:
         case "too_late":
-            return f"too late, {result.refusal or 'everything has already shipped'}"
+            return f"too late, {result.refusal.reason if result.refusal else 'everything has already shipped'}"
         case "duplicate":
             text = duplicate or f"already done with this key, {unchanged}"
         case "no_change":
