@@ -1,7 +1,7 @@
 # Complete installation: PostgreSQL, RabbitMQ, etcd, simulated external services and all Orderwright roles.
 # Valid for docker-compose 1.29 and for `docker compose`. See docs/operations/containers.md.
 #
-#   cp deploy/compose/new-installation.env .env   # only before the first start: PostgreSQL 18, and no etcd
+#   cp -n deploy/compose/new-installation.env .env   # only before the first start: PostgreSQL 18, and no etcd
 #   docker compose up --build --detach --scale worker=4
 #   docker compose run --rm cli stock receive MAIN CUP-BLUE 100 --delivery truck-1
 #   docker compose run --rm -T cli submit - < deploy/compose/orders.jsonl

@@ -25,14 +25,10 @@ def follow(site, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
 
     def run_command(line):
-        program, _, arguments = line.partition(" ")
-        if program != "orderwright":
-            subprocess.run(line.split(), check=True)
-            return
-        command, _, file = arguments.partition(" > ")
-        output = site.run(command).stdout
-        if file:
-            Path(file).write_text(output)
+        command = re.search(r"orderwright ([^>]+)", line)
+        output = site.run(command[1]).stdout if command else ""
+        script = line.replace(command[0], "cat ") if command else line
+        subprocess.run(["sh", "-c", script], input=output, text=True, check=True)
 
     def run(title, *replacements):
         section = PAGE.text.split(f"\n## {title}\n")[1].split("\n## ")[0]
@@ -88,6 +84,15 @@ def test_export_and_erasure_work_with_a_rotated_master_key_and_a_keys_role(site,
     assert site.readable_orders() == {"KEPT"}
     monkeypatch.delenv("ORDERWRIGHT_KEYS_URL_FILE")
     assert "cannot access the customer keys" in site.run("customers export c-77", code=3).stderr
+
+
+@pytest.mark.parametrize("name", ["master_key", "master_key_2"])
+def test_the_commands_never_overwrite_a_master_key(site, follow, name):
+    site.deliver(site.order("C", customer_id="c-77"))
+    Path(name).write_text("in use")
+    with pytest.raises(subprocess.CalledProcessError):
+        follow("Master key", ("/etc/orderwright/", ""))
+    assert Path(name).read_text() == "in use"
 
 
 def test_orders_of_the_first_release_are_erased_after_their_encryption_also_after_a_restore(site):
