@@ -151,3 +151,13 @@ def test_a_restore_on_a_machine_with_other_settings_keeps_those_of_the_copy(serv
     [saved] = server.remote.glob("orderwright/off-site-*")
     assert contents(saved) == live
     assert (server.settings / "orderwright.toml").read_text() == "# written by init"
+
+
+def test_a_link_key_leaves_the_copy_once_its_file_has_the_standard_name(server):
+    key = server.settings / "link-keys"
+    key.write_bytes(b"secret")
+    server.back_up(1)
+    assert b"secret" in contents(server.remote).values()
+    key.rename(key.with_name("customer_link_keys"))
+    server.upload()
+    assert b"secret" not in contents(server.remote).values()
