@@ -133,20 +133,30 @@ def was_booked(handler: CommandHandler, order: OrderSnapshot, *, since: datetime
 def _without_bundles(
     handler: CommandHandler, movements: Sequence[CounterMovement], *, since: datetime
 ) -> list[CounterMovement]:
-    """Return the movements from `since` on, with each bundle replaced by its components."""
+    """Return the movements from `since` on, with each bundle replaced by its components.
+
+    Parts with the same ID and SKU are added up, because they share one idempotency key.
+    """
     recent = [movement for movement in movements if movement.sku and movement.at >= since]
     recipes = handler.store.bundles.recipes({encode_id(movement.sku) for movement in recent})
-    parts = []
+    parts = dict[tuple[str, str], CounterMovement]()
     for movement in recent:
         sku = encode_id(movement.sku)
         for part in recipes.get(sku) or (Component(sku=sku, quantity=1),):
             quantity = movement.quantity * part.quantity
-            parts.append(movement._replace(sku=decode_id(part.sku), quantity=quantity))
-    return parts
+            key = (movement.id, part.sku)
+            total = parts.get(key) or movement._replace(sku=decode_id(part.sku), quantity=0)
+            parts[key] = total._replace(
+                quantity=total.quantity + quantity,
+                needs_count=total.needs_count or movement.needs_count,
+                can_be_undone=total.can_be_undone or movement.can_be_undone,
+            )
+    return list(parts.values())
 
 
 def _describe(movement: CounterMovement) -> str:
-    sale = "shipped" if movement.reserved_at else "sold at the counter"
+    shipped = "possibly shipped" if movement.needs_count else "shipped"
+    sale = shipped if movement.reserved_at else "sold at the counter"
     return f"{abs(movement.quantity)} x {movement.sku} {sale if movement.quantity < 0 else 'restocked'}"
 
 

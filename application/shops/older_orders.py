@@ -29,8 +29,11 @@ def is_paid_since_connection(order: OrderSnapshot, cursor: ShopCursor) -> bool:
 
 
 def has_listed_departure(row: ShopOrderRow) -> bool:
-    """Return whether an older order's `uncounted` units have left and await a count, instead of being reserved."""
-    return bool(row.uncounted and row.problem) and not (row.decision or row.failures)
+    """Return whether an older order's `uncounted` units may have left and await a count, instead of being reserved.
+
+    The problem of a failed read also counts, because it can have replaced the request for a count.
+    """
+    return bool(row.uncounted and row.problem) and not row.decision
 
 
 def departures(
@@ -39,7 +42,8 @@ def departures(
     """Yield the goods of an older order that staff have shipped in the shop between two reads, instead of importing it.
 
     An opening stock includes the units of open orders, so they must be deducted from it. If the shop has shipped only
-    a part or has refunded money, it is unknown which units have left, so staff must count them.
+    a part, has refunded money or has changed a quantity since the last read, it is unknown how many units to deduct, so
+    staff must count them. Units that are listed stay in doubt until that count.
     """
     is_completed = order.status == "completed"
     is_older = order.created_at < min(cursor.start, cursor.connected_at)
@@ -47,10 +51,19 @@ def departures(
     if after.order_id or is_decided or not is_older or not (is_completed or order.shipments):
         return
     released = Counter(before.uncounted) - Counter(after.uncounted)
-    if is_completed and is_paid_since_connection(order, cursor) and not has_listed_departure(before):
-        released |= Counter(order.reserved)  # an unpaid order may have had no reservation
-    is_in_doubt = not is_completed or bool(order.refunded)
+    is_listed = has_listed_departure(before)
+    edited = set[str]()
+    if is_completed and not is_listed:
+        if released:
+            ordered = Counter[str]()
+            for line in order.lines:
+                ordered[line.sku] += line.quantity - line.refunded
+            edited = {sku for sku in released | ordered if released[sku] != ordered[sku]}
+            released |= ordered
+        elif is_paid_since_connection(order, cursor):  # an unpaid order may have had no reservation
+            released = Counter(order.reserved)
     for sku, quantity in sorted(released.items()):
+        is_in_doubt = not is_completed or bool(order.refunded) or is_listed or sku in edited
         yield CounterMovement(
             f"{order.id}-older",
             sku,

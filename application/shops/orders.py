@@ -225,7 +225,9 @@ class ShopOrders:
         # A row has `uncounted` units if an earlier read found goods that the shop had reserved for this order.
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
         was_reserved = bool(row.uncounted) and not older_orders.has_listed_departure(row)
-        was_unpaid = was_reserved and not row.decision and older_orders.is_paid_since_connection(order, cursor)
+        # WooCommerce dates cash on delivery at the completion, so those goods may have left before the connection.
+        is_newly_paid = older_orders.is_paid_since_connection(order, cursor) and not order.is_paid_on_delivery
+        was_unpaid = self._settings.follow_stock and was_reserved and not row.decision and is_newly_paid
         is_missed = order.status == "completed" and (was_open or was_unpaid or row.decision == older_orders.IMPORT)
         if row.decision == older_orders.IGNORE:
             return self._not_imported(row, order, why="ignored by an operator")

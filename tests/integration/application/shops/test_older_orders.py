@@ -6,6 +6,7 @@ import pytest
 
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.shops.older_orders import IGNORE, IMPORT, decide
+from orderwright.application.shops.orders import ShopOrders
 from orderwright.commands import AdjustStock, CountStock
 from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.connected import STAFF
@@ -242,3 +243,70 @@ def test_an_older_order_that_cannot_be_imported_is_deducted_only_by_staff(connec
     shop.pipeline.client.execute(AdjustStock("MAIN", "JUG", -2, reason="shipped by hand"))
     wait(shop)
     assert jugs(shop) == (8, 8)
+
+
+def prepare_older_order(connect, units, **options):
+    """Return an unconnected shop with ten jugs and ten mugs, and an order in it. SET is a bundle of one jug."""
+    shop = connect(start=False, settings=STAFF, follow_stock=True, publish_stock=True)
+    for sku in sorted({"JUG", "MUG", *units}):
+        shop.fake.add_product(sku, stock=10)
+    if "SET" in units:
+        shop.pipeline.client.set_bundle("SET", [BundleComponent(sku="JUG", quantity=1)])
+    return shop, shop.fake.checkout(units, **options)
+
+
+@pytest.mark.parametrize(("sku", "quantity"), [("JUG", 1), ("JUG", 4), ("MUG", 3)])
+def test_an_older_order_that_is_edited_and_completed_between_two_reads_needs_a_count(connect_in_memory, sku, quantity):
+    shop, order = prepare_older_order(connect_in_memory, {"JUG": 2})
+    connect_later(shop)
+    wait(shop)
+    shop.fake.set_quantity(order, sku, quantity)
+    shop.fake.ship(order)
+    for _ in range(2):
+        shop.advance(3600)
+        wait(shop)
+        assert shop.fake.available(sku) <= 10 - quantity
+        assert ["Record a stock count" in problem for problem in shop.problems()] == [True]
+    count(shop, "north", sku, 10 - quantity)
+    assert (shop.fake.available(sku), shop.problems()) == (10 - quantity, [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_an_older_order_deducts_a_product_that_it_also_has_in_a_bundle(connect):
+    shop, order = prepare_older_order(connect, {"JUG": 2, "SET": 1})
+    connect_later(shop)
+    wait(shop)
+    opening_stock, _ = jugs(shop)
+    shop.fake.ship(order)
+    wait(shop)
+    assert jugs(shop) == (opening_stock - 3, opening_stock - 3)
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize(("method", "follow_stock"), [("cod", True), ("cod", False), ("bacs", False)])
+def test_a_payment_date_from_the_completion_imports_no_older_order(connect_in_memory, method, follow_stock):
+    shop = connect_in_memory(start=False, settings=STAFF, follow_stock=follow_stock, publish_stock=True)
+    order = shop.fake.checkout({"CUP": 2}, method=method, paid=method == "cod")
+    connect_later(shop)
+    wait(shop)
+    shop.fake.set_status(order, "completed")
+    wait(shop)
+    assert (shop.id(order), shop.fake.available("CUP"), shop.problems()) == ("", 20, [])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_failed_read_does_not_import_an_older_order_that_awaits_a_count(connect_in_memory, monkeypatch):
+    shop, order = prepare_older_order(connect_in_memory, {"JUG": 2, "MUG": 1}, paid=False)
+    shop.fake.set_status(order, "pending")
+    connect_later(shop)
+    wait(shop)
+    count(shop, "north", "MUG", 10)
+    shop.fake.set_status(order, "completed")
+    wait(shop)
+    shop.advance(3600)
+    with monkeypatch.context() as failure:
+        failure.setattr(ShopOrders, "apply", lambda *_: 1 / 0)
+        shop.sync()
+    wait(shop)
+    assert (shop.id(order), jugs(shop)) == ("", (8, 8))
+    assert "Record a stock count" in shop.problems(order)[0]
