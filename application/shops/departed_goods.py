@@ -5,6 +5,7 @@ the sale counts like any other. That parcel deducts a SKU only if no later count
 """
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -47,7 +48,7 @@ from orderwright.domain.process.stock.backorders import update_queues
 from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
 from orderwright.domain.process.stock.sourcing import candidate_warehouses
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units, by_line, by_sku, common_units, subtract_units, take_sku
+from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units, take_sku
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,6 +81,7 @@ class ConfirmGoodsLeft(OrderCommand):
             confirmed.append(ShopShipment(id="", at=_completed_at(context)))
         for shipment in confirmed:
             _confirm(draft, shipment)
+        _ask_to_count_cancelled(draft, confirmed)
         expected = Counter({line.id: line.quantity - line.refunded for line in last_read.lines})
         if expected <= draft.kept():  # otherwise cancelled goods may have left, and the conflict stops their refund
             for number in view.process.shop.unresolved():
@@ -256,6 +258,25 @@ def _ask_to_count_again(draft: Draft, number: int, shown_at: datetime) -> None:
     counts = {units: stock[stock_stream(parcel.warehouse(), units.sku)].counted_at for units in parcel.units}
     counted = [units for units, counted_at in counts.items() if counted_at and counted_at >= shown_at]
     draft.add(request_check(draft.view, number, "deduction", counted, draft.context))
+
+
+def _ask_to_count_cancelled(draft: Draft, confirmed: Sequence[ShopShipment]) -> None:
+    """Ask about the units of these shipments that were cancelled before the answer, because no parcel deducts them."""
+    before = draft.initial
+    named = add_units((), [units for shipment in confirmed for units in shipment.units or ()])
+    unrecorded = common_units(subtract_units(named, unshipped_physical_units(before)), before.order.cancelled)
+    all_left_at = min((shipment.at for shipment in confirmed if shipment.units is None), default=None)
+    if all_left_at:
+        lines = before.placed.lines_by_number()
+        later = [event for event in draft.context.recorded(orders.LinesCancelled) if event.at >= all_left_at]
+        cancelled = [units for event in later for units in event.units if not lines[units.line].digital]
+        unrecorded = common_units(add_units(unrecorded, cancelled), before.order.cancelled)
+    shipped = draft.view.handed_over()
+    for number, parcel in sorted(draft.view.fulfillments.items()):
+        parcel_id = fulfillment_id(before.order_id, number)
+        if parcel_id in shipped and parcel_id not in before.handed_over() and not parcel.is_untracked():
+            draft.add(request_check(draft.view, number, "deduction", unrecorded, draft.context))
+            return
 
 
 def _is_already_omitted(draft: Draft, sku: str, later: LaterStock) -> bool:

@@ -8,6 +8,7 @@ from itertools import islice
 
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
+from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.errors import CommandRefused
@@ -39,6 +40,7 @@ def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
 def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
     """Record the parcels that the shop has, and those that were shipped in the shop. Return all known shipment IDs."""
     _match_parcels(draft, order)
+    had_question = bool(departure_questions(draft.view))
     _end_removed_shipments(draft, order)
     conflicts = draft.view.process.shop.conflicts
     for shipment in _new_shipments(draft, order):
@@ -51,6 +53,8 @@ def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
         _follow_completion(draft, order)
     elif is_newly_completed(draft, order) and _expects_only_cancelled_goods(draft, order) and not has_new_conflict:
         draft.conflict("the order was completed in the shop, but its goods are cancelled here", is_shipped=True)
+    elif had_question and order.status == "completed" and draft.unshipped() and not departure_questions(draft.view):
+        ask_whether_goods_left(draft)  # the question about a removed shipment also covered the completion
     if draft.is_first_read() and order.status == "completed":  # the customer was told before the shop was connected
         for number in unreported_parcels(draft):
             mark_reported(draft, number)
@@ -194,11 +198,17 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
 
 
 def _end_removed_shipments(draft: Draft, order: OrderSnapshot) -> None:
-    """End the conflict about an unmatched shipment that staff have removed from the open order."""
+    """End the conflict about an unmatched shipment that staff have removed from the order."""
     present = {shipment.id for shipment in order.shipments}
     for number, conflict in draft.view.process.shop.unresolved().items():
-        if order.status == "open" and conflict.shipment and conflict.shipment.id not in present:
+        if conflict.shipment and conflict.shipment.id not in present and _shows_all_shipments(draft, order):
             draft.resolve(number)
+
+
+def _shows_all_shipments(draft: Draft, order: OrderSnapshot) -> bool:
+    """Return whether the snapshot omits no shipment, as it can if it is unreadable or a line has moved elsewhere."""
+    has_moved_line = any(line.id in order.lines_elsewhere for line in draft.last_read.lines)
+    return order.status in ACTIVE or not (has_moved_line or unreadable_amounts(order))
 
 
 def _follow_shipment(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool) -> None:

@@ -367,7 +367,8 @@ def test_goods_that_were_cancelled_before_the_answer_are_not_refunded(connect_in
     shop.settle()
     assert shop.view(order).process.shop.refunded == 0
     assert [item.action.split(",")[0] for item in shop.items(order)] == [
-        "Refund nothing for goods that were shipped in the shop"
+        "Refund nothing for goods that were shipped in the shop",
+        "Count again",
     ]
 
 
@@ -424,3 +425,68 @@ def test_the_question_ends_when_staff_cancel_the_shipment(connect_in_memory):
     shop.fake.cancel_fulfillment(order)
     shop.settle()
     assert (shop.problems(order), shop.view(order).order.holds, shop.unshipped(order)) == ([], {}, {"CUP": 3})
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_cancelled_shipment_of_a_held_order_cannot_be_confirmed(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3}, {"CUP": 1})
+    shop.settle()
+    shop.fake.cancel_fulfillment(order)
+    shop.fake.hold(order)
+    shop.settle()
+    with pytest.raises(CommandRefused, match="no open question"):
+        shop.execute(ConfirmGoodsLeft, order)
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_answer_records_only_the_shipment_that_replaces_a_cancelled_one(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3}, {"CUP": 1})
+    shop.settle()
+    shop.fake.cancel_fulfillment(order)
+    shop.fake.ship(order, "DHL2")
+    shop.settle()
+    confirm(shop, order)
+    assert (tracking_numbers(shop, order), shop.shipped(order)) == (["DHL2"], {"CUP": 3})
+
+
+@only_woocommerce
+def test_a_completed_order_still_needs_the_answer_after_its_shipment_is_removed(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3}, {"CUP": 1})
+    shop.fake.ship(order)
+    shop.settle()
+    shop.fake.fulfillments[int(order)].clear()
+    shop.advance(90_000)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (any(tracking_numbers(shop, order)), shop.shipped(order)) == (False, {"CUP": 3})
+
+
+@only_woocommerce
+def test_an_unreadable_shipment_does_not_count_as_removed(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 3}, {"CUP": 1})
+    shop.settle()
+    shop.fake.fulfillments[int(order)][0]["meta_data"] = "invalid"
+    shop.fake.hold(order)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert shop.shipped(order) == {"CUP": 1}
+
+
+@only_woocommerce
+@pytest.mark.parametrize(
+    ("shipped", "checks"), [({"CUP": 2}, 1), (None, 1), ({"CUP": 1}, 0)], ids=["shipped", "completed", "unshipped"]
+)
+def test_a_unit_that_is_refunded_before_the_answer_needs_a_count_if_it_has_left(connect_in_memory, shipped, checks):
+    shop = open_shop(connect_in_memory)
+    ordered = {"CUP": 2, "TEA": 1}
+    order = ship_part_unread(shop, ordered, shipped) if shipped else complete(shop, ordered)
+    shop.settle()
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    assert (on_hand(shop), [item.kind for item in shop.items(order)]) == (19, ["stock_check"] * checks)
