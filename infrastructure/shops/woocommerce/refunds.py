@@ -16,8 +16,8 @@ LAST_REQUEST = "_orderwright_refunds"
 """The meta key with the number of the order's last refund request. It is written before the request is sent."""
 METHODS_MAX_AGE_S = 600
 
-# The shop stores a refund's reason before it calls the payment provider, but its meta data only afterward.
 _TAX_DECIMALS = 6  # the most that the shop stores
+# The shop stores a refund's reason before it calls the payment provider, but its meta data only afterward.
 _REASON = re.compile(r"Orderwright \d+-(\d{1,9})")
 
 
