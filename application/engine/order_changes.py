@@ -29,10 +29,6 @@ class OrderChanges:
             self._current = LoadedOrder.of(self.view, self._context.policy, self._initial.traceparent)
         return self._current
 
-    def keep_required_jobs(self, earlier: LoadedOrder) -> None:
-        """Skip deriving the jobs again, because the caller knows that no event since `earlier` has changed them."""
-        self._current = LoadedOrder(view=self.view, desired_jobs=earlier.desired_jobs, traceparent=earlier.traceparent)
-
     def apply(self, result: StepResult) -> None:
         """Add a step's events, and the changes to the order's stock reservations that follow from them."""
         before = self.view

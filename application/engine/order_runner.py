@@ -156,13 +156,14 @@ class _OrderRunner:
         for job in self._inputs.to_start:
             if job is self._claimed[job.key]:  # after a lost database response, the inputs can have two claims of it
                 self._outcomes[job.key] = self._start(job)
+        unchanged = self._initial.desired_jobs.keys() & self._changes.order().desired_jobs.keys()
         while self._options.carry and (follow_ups := self._take_follow_ups()):
             for job in follow_ups:
                 self._outcomes[job.key] = self._start(job) if self._has_data_for(job) else Status.DEFERRED
         required = self._changes.order().desired_jobs
         for key, job in self._claimed.items():
             if key in required:
-                self._outcomes[key] = self._still_required(job, required[key])
+                self._outcomes[key] = self._still_required(job, required[key], was_always_required=key in unchanged)
         return self._result(required)
 
     # --- the outcome of one job ---
@@ -175,12 +176,7 @@ class _OrderRunner:
             return Status.OBSOLETE
         if decision := self._options.retry_decider.crashed(job):
             return self._give_up(job, decision)
-        outcome = self._run_step(job, lambda: steps.begin(order.view, job, self._context))
-        is_only_job = order.desired_jobs == {job.key: DesiredJob(job.key, None, job.dependency)}
-        if isinstance(outcome, Call) and is_only_job and job.key.step is not Step.CUSTOM:
-            # Starting a call changes no required job, except for the timer of a custom step.
-            self._changes.keep_required_jobs(order)
-        return outcome
+        return self._run_step(job, lambda: steps.begin(order.view, job, self._context))
 
     def _record_response(self, job: Job, response: Answer | Exception) -> JobOutcome:
         if not isinstance(response, Exception):
@@ -220,12 +216,12 @@ class _OrderRunner:
             customer=self._changes.view.placed.person.owner,
         )
 
-    def _still_required(self, job: Job, desired: DesiredJob) -> JobOutcome:
+    def _still_required(self, job: Job, desired: DesiredJob, *, was_always_required: bool) -> JobOutcome:
         """Return the final outcome of a claimed job that the order requires after all steps have run."""
         outcome = self._outcomes[job.key]
         if not isinstance(outcome, Status):
             return outcome
-        if outcome is Status.COMPLETED and job.key in self._initial.desired_jobs:
+        if outcome is Status.COMPLETED and was_always_required:
             return self._fail(job, Poison(f"{job.key} made no progress"))  # it would repeat forever
         now = self._context.now  # a later step has made the job required again
         return Wait(max(desired.due or now, now) - now)

@@ -12,6 +12,7 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
+from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.order import editing
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import goods as edit_goods
@@ -327,6 +328,23 @@ def test_an_edit_whose_goods_are_gone_is_refused_before_its_payment_is_captured(
     shop.work()
     assert (shop.view("o1").order.edits[0].refusal.reason, shop.items()) == ("out_of_stock", ["edit-1"])
     assert (shop.amounts("captures"), shop.amounts("voids"), pick_list(shop)) == ([], voided, {1: {"lamp": 1}})
+
+
+def test_an_order_continues_if_an_edit_is_refused_before_the_first_allocation(shop):
+    def lose_the_reply():
+        raise OutcomeUnknown("timeout")
+
+    lose_the_vase = c.AdjustStock("north", "vase", -1, reason="broken")
+    shop.fill(lamp=1, vase=1)
+    shop.slow.add("o1")
+    shop.order(LAMP)
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="vase", amount=2500)], payment=TOKEN))
+    shop.world.after_call[outside.AuthorizePayment] = lambda: shop.handler.execute(lose_the_vase, actor="staff")
+    shop.world.after_call[outside.VoidPayment] = lose_the_reply
+    shop.slow.clear()
+    shop.work()
+    shop.advance(minutes=1)
+    assert (shop.amounts("voids"), pick_list(shop)) == ([1500], {1: {"lamp": 1}})
 
 
 def test_the_added_goods_are_reserved_during_the_risk_check(shop):

@@ -5,6 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright.application.engine.loaded_order import LoadedOrder, empty_view
 from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions, advance_order
@@ -18,10 +19,10 @@ from orderwright.domain.outside import Answer
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.jobs import EDIT, Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.steps import Context, StepResult, StockBook
 from orderwright.domain.stock import Stock
 from tests.kit import views
-from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, units
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 
 HOLDER = LeaseOwner(id=1, epoch=100)
 APPROVED = outside.RiskVerdict(decision="approve", score=1)
@@ -162,6 +163,22 @@ def test_an_obsolete_job_that_becomes_required_runs_under_its_own_claim() -> Non
     result = advance(view, label, run(Step.ALLOCATE), stock={"cup": 9})
     assert [call.job for call in result.calls] == [label]
     assert carried(result) == []
+
+
+def test_a_free_parcel_ships_after_its_job_has_renewed_the_authorization() -> None:
+    gift = replace(POT, amount=0)
+    placed = an_order(CUPS, gift)
+    view = views.planned(views.authorized(eur(2000), placed), assigned(1, units(CUPS)), assigned(2, units(gift)))
+    view = views.labelled(views.captured(views.handed_over(view), placed.total.amount), 2)
+    view = replace(view, payment=replace(view.payment, one_capture=True))
+    result = advance(view, run(Step.HAND_OVER, 2))
+    assert (states(result), names(result)[-1]) == (["answered"], "Authorized")
+    assert names(advance(result.order.view, run(Step.HAND_OVER, 2))) == ["HandOverStarted"]
+
+
+def test_a_step_that_leaves_its_job_required_is_a_dead_letter(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orderwright.domain.process.steps.begin", lambda *_: StepResult())
+    assert states(advance(PLACED, run(Step.RISK))) == ["dead"]
 
 
 def test_a_job_that_was_claimed_twice_starts_once() -> None:
