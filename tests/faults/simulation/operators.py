@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decisions import MessageRetrier, Operator
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
-from orderwright.domain.errors import KeyExpired
+from orderwright.domain.errors import Incident, KeyExpired
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
@@ -67,7 +67,8 @@ class Operators:
     def _resolve(self, dead_letter: DeadLetterRecord) -> None:
         run = dead_letter.run
         assert run is not None
-        if dead_letter.reason.startswith(KeyExpired.__name__):
+        is_pending_hand_over = run.step is Step.HAND_OVER and dead_letter.reason.startswith(Incident.__name__)
+        if is_pending_hand_over or dead_letter.reason.startswith(KeyExpired.__name__):
             reference = self._provider_reference(run)
             self._manager.resolve(dead_letter.id, bool(reference), reference, OPERATOR)
         elif (

@@ -6,6 +6,7 @@ dead-lettered only with cause, and stock allocations match their parcels. See `f
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
+from datetime import timedelta
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
@@ -130,10 +131,18 @@ class Oracle:
         self.epochs[key] = epoch
 
     def _check_dead_letter(self, key: JobKey, error: str) -> None:
-        is_expected = key in self.expected_dead or self.may_repeat_refund(key)
+        is_expected = key in self.expected_dead or self.may_repeat_refund(key) or self._delays_cancellation(key)
         if self.failed_attempts[key] < self._attempts and not is_expected:
             self.report(str(key), f"a dead letter after {self.failed_attempts[key]} attempts: {error}")
         self.failed_attempts[key] = 0
+
+    def _delays_cancellation(self, key: JobKey) -> bool:
+        """Return whether a cancellation waits for a handover that is an hour old, so that an operator must decide."""
+        order = self.orders[key.order_id]
+        if key.step != "hand_over" or not order.cancelling:
+            return False
+        parcel = order.parcels[f"{key.order_id}+{key.part}"]
+        return bool(parcel.pending_key) and self._database.store.now() - parcel.pending_since >= timedelta(hours=1)
 
     def _check_allocations(self, stream: str) -> None:
         """Check that allocations match active parcels, and that queued quantities match the orders' backorders."""

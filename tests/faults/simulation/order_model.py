@@ -6,6 +6,7 @@ The model is written from the rules and deliberately shares no code with the dom
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from msgspec.structs import replace
@@ -43,6 +44,7 @@ class Parcel:
     warehouse: str = ""
     state: str = ""
     pending_key: str = ""
+    pending_since: datetime | None = None
     tracking: str = ""
     label_refund_due: bool = False
     labels: set[str] = field(default_factory=set)
@@ -520,6 +522,7 @@ def _call_started(states: str, action: str, *, compensating: bool = False) -> Ca
         require(event.key not in order.keys, f"the key {event.key} is used twice")
         order.keys.add(event.key)
         parcel.pending_key = event.key
+        parcel.pending_since = event.at
 
     return handle
 
