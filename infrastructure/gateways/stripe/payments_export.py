@@ -7,7 +7,7 @@ from pathlib import Path
 
 from orderwright.application.amounts import parse_grouped_amount
 from orderwright.application.files.csv_reader import Column, Row, Table
-from orderwright.application.files.text_files import TextLines
+from orderwright.application.files.text_files import TextLines, UnreadableTextError
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
@@ -33,7 +33,10 @@ _MAX_DESCRIPTION_LENGTH = 80
 
 def is_csv(path: Path) -> bool:
     """Return whether the file looks like CSV rather than JSON. Return False for a pipe, which can be read only once."""
-    first = next((line for line in TextLines(path) if line.strip()), "") if path.is_file() else ""
+    try:
+        first = next((line for line in TextLines(path) if line.strip()), "") if path.is_file() else ""
+    except UnreadableTextError:
+        return False  # the reader of statements names the file and the cause
     return bool(first) and not first.lstrip().startswith(("{", "["))
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from orderwright.application.bundles.csv_file import read_bundles
@@ -87,7 +87,11 @@ corruptions = st.tuples(
 
 
 @pytest.mark.parametrize("name", PARSERS)
-@given(st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1252"]), st.lists(corruptions, max_size=3))
+@given(
+    encoding=st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1252"]),
+    edits=st.lists(corruptions, max_size=3),
+)
+@example(encoding="utf-8", edits=[(0, 0, b"PK\x03\x04")])
 def test_corrupted_document_is_parsed_or_rejected(
     tmp_path_factory: pytest.TempPathFactory, name: str, encoding: str, edits: list[tuple[int, int, bytes]]
 ) -> None:
