@@ -2,9 +2,9 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from copy import copy
 from dataclasses import replace
 from datetime import datetime
-from itertools import islice
 
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
@@ -15,10 +15,12 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.editing import is_possible
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported, ShopShipment
+from orderwright.domain.process.edits.rules import as_edited
 from orderwright.domain.process.shops.changes import can_still_ship, departure_questions
-from orderwright.domain.values import common_units
+from orderwright.domain.values import add_units, common_units
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""
@@ -232,23 +234,46 @@ def _follow_shipment(draft: Draft, shipment: Shipment, at: datetime, *, is_ours:
 
 
 def as_stored(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool = True) -> ShopShipment:
-    """Describe the shipment by the unshipped units that it names. Omit a tracking number or carrier that is invalid."""
+    """Describe the shipment by the units that it names. Omit a tracking number or carrier that is invalid.
+
+    Units beyond the unshipped ones are cancelled ones, because staff can refund shipped goods before the next read.
+    If the order lacks some units, such as those of an unpaid edit, name none: after a confirmation, they would ship again.
+    """
+    draft = _with_pending_edit(draft)
     earlier = [each.shipment for each in departure_questions(draft.view).values() if each.shipment]
     in_earlier = draft.by_shop_line(tuple(units for each in earlier for units in each.units or ()))
-    lines = Counter[int]()
-    for line_id, unshipped in draft.unshipped().items():
-        remaining = unshipped - in_earlier.get(line_id, Counter())
-        lines.update(islice(sorted(remaining.elements()), shipment.units.get(line_id, 0)))
     order = draft.view.order
+    shipped = draft.shipped()
+    unshipped = draft.unshipped()
+    cancelled = draft.by_shop_line(add_units(order.cancelled, order.cancelling_units))
+    lines = Counter[int]()
+    for line_id, quantity in shipment.units.items():
+        remaining = unshipped.get(line_id, Counter()) - in_earlier.get(line_id, Counter())
+        candidates = [*sorted(remaining.elements()), *cancelled.get(line_id, Counter()).elements()]
+        if quantity > len(candidates) + shipped[line_id]:
+            lines.clear()
+            break
+        lines.update(candidates[:quantity])
+    not_shipped = add_units(open_units(order, draft.view.handed_over()), order.cancelled)
     named = component_units(draft.view.placed.bundles, lines.items())
     return ShopShipment(
         id=shipment.id,
         at=at,
         tracking=shipment.tracking if _is_valid(draft, tracking=shipment.tracking) else "",
         carrier=shipment.carrier if _is_valid(draft, carrier=shipment.carrier) else "",
-        units=common_units(open_units(order, draft.view.handed_over()), named) if shipment.units else None,
+        units=common_units(not_shipped, named) if shipment.units else None,
         may_be_elsewhere=not is_ours,
     )
+
+
+def _with_pending_edit(draft: Draft) -> Draft:
+    """Return a draft with the lines that the order has once a worker has applied the shop's edit."""
+    edit = draft.view.order.editing
+    if not (edit and edit.by == draft.context.actor and is_possible(draft.view.order, edit, draft.view.handed_over())):
+        return draft
+    edited = copy(draft)
+    edited.view = as_edited(draft.view, edit, draft.context.now)
+    return edited
 
 
 def _is_valid(draft: Draft, *, tracking: str = "", carrier: str = "") -> bool:

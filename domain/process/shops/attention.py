@@ -31,7 +31,8 @@ from orderwright.domain.process.shops.changes import (
 from orderwright.domain.text import Text, upper_first
 
 _SHIPPED_IN_SHOP = (
-    "Report the goods that have left as shipped. If all have left, complete the order in the shop instead."
+    "Report the goods that have left as shipped. If all have left, complete the order in the shop instead. "
+    "If cancelled goods have left, count their stock."
 )
 _PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
 

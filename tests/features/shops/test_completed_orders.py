@@ -490,3 +490,40 @@ def test_a_unit_that_is_refunded_before_the_answer_needs_a_count_if_it_has_left(
     shop.execute(ConfirmGoodsLeft, order)
     shop.settle()
     assert (on_hand(shop), [item.kind for item in shop.items(order)]) == (19, ["stock_check"] * checks)
+
+
+def test_a_shipped_unit_that_is_refunded_before_the_first_read_is_deducted_or_counted(connect_in_memory, platform):
+    shop = open_shop(connect_in_memory)
+    order = ship_part_unread(shop, {"CUP": 2, "TEA": 1}, {"CUP": 2})
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    expected = (18, []) if platform == "shopify" else (19, ["stock_check"])
+    assert (on_hand(shop), [item.kind for item in shop.items(order)]) == expected
+    assert shop.unshipped(order) == {"TEA": 1}
+
+
+def test_units_that_are_added_and_shipped_between_two_reads_do_not_ship_again(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.fake.checkout({"CUP": 1, "TEA": 3})
+    shop.settle()
+    shop.fake.set_quantity(order, "TEA", 1)
+    shop.fake.set_quantity(order, "CUP", 2)
+    shop.fake.ship_part(order, {"CUP": 2}, "DHL1")
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    assert (shop.shipped(order), shop.unshipped(order), on_hand(shop)) == ({"CUP": 2}, {"TEA": 1}, 18)
+
+
+def test_a_shipment_with_the_units_of_an_unpaid_edit_keeps_the_order_on_hold(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.fake.checkout({"CUP": 1, "TEA": 1})
+    shop.settle()
+    shop.fake.set_quantity(order, "CUP", 2)
+    shop.fake.ship_part(order, {"CUP": 2}, "DHL1")
+    shop.settle()
+    with pytest.raises(CommandRefused, match="no open question"):
+        shop.execute(ConfirmGoodsLeft, order)
+    assert any("only for goods that must still ship" in item.action for item in shop.items(order))
