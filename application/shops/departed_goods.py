@@ -127,7 +127,7 @@ def is_certain(draft: Draft, order: OrderSnapshot) -> bool:
 def follow(draft: Draft, order: OrderSnapshot, *, counter_warehouse: str) -> None:
     """Record the departure that `is_certain` has found. If that is refused, `follow_shipments` asks an operator."""
     left_at = order.completed_at or order.updated_at
-    shipment = shipments.as_stored(draft, order.shipments[0] if order.shipments else Shipment(id=""), left_at)
+    shipment = shipments.as_stored(draft, order, order.shipments[0] if order.shipments else Shipment(id=""), left_at)
     attempt = Draft(draft.view, draft.last_read, draft.context)
     savepoint = draft.context.stock.savepoint()
     try:

@@ -49,7 +49,7 @@ def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
         covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
         is_ours = {order.status, draft.last_read.status} <= ACTIVE  # otherwise another location may have shipped it
         known = replace(shipment, units=draft.to_ship()) if covers_rest else shipment
-        _follow_shipment(draft, known, order.updated_at, is_ours=is_ours)
+        _follow_shipment(draft, order, known, is_ours=is_ours)
     has_new_conflict = conflicts != draft.view.process.shop.conflicts
     if is_newly_completed(draft, order) and draft.unshipped() and not has_new_conflict:
         _follow_completion(draft, order)
@@ -213,7 +213,7 @@ def _shows_all_shipments(draft: Draft, order: OrderSnapshot) -> bool:
     return order.status in ACTIVE or not (has_moved_line or unreadable_amounts(order))
 
 
-def _follow_shipment(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool) -> None:
+def _follow_shipment(draft: Draft, order: OrderSnapshot, shipment: Shipment, *, is_ours: bool) -> None:
     """Ship the one parcel that staff must have meant, or else report a conflict."""
     fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not unreported_parcels(draft) else []
     whole = [(number, lines) for number, lines in fitting if lines is None]
@@ -230,10 +230,13 @@ def _follow_shipment(draft: Draft, shipment: Shipment, at: datetime, *, is_ours:
     tracking = f"tracking number {shipment.tracking}" if shipment.tracking else ""
     details = "; ".join(filter(None, [", ".join(goods[:10]), tracking]))
     description = f"the shop has a shipment that matches no parcel ({details or 'no details'})"
-    draft.conflict(description, is_shipped=True, shipment=as_stored(draft, shipment, at, is_ours=is_ours))
+    stored = as_stored(draft, order, shipment, order.updated_at, is_ours=is_ours)
+    draft.conflict(description, is_shipped=True, shipment=stored)
 
 
-def as_stored(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool = True) -> ShopShipment:
+def as_stored(
+    draft: Draft, order: OrderSnapshot, shipment: Shipment, at: datetime, *, is_ours: bool = True
+) -> ShopShipment:
     """Describe the shipment by the units that it names. Omit a tracking number or carrier that is invalid.
 
     Units beyond the unshipped ones are cancelled ones, because staff can refund shipped goods before the next read.
@@ -242,19 +245,19 @@ def as_stored(draft: Draft, shipment: Shipment, at: datetime, *, is_ours: bool =
     draft = _with_pending_edit(draft)
     earlier = [each.shipment for each in departure_questions(draft.view).values() if each.shipment]
     in_earlier = draft.by_shop_line(tuple(units for each in earlier for units in each.units or ()))
-    order = draft.view.order
-    shipped = draft.shipped()
+    state = draft.view.order
+    only_in_shop = Counter({line.id: line.quantity - line.refunded for line in order.lines}) - draft.kept()
     unshipped = draft.unshipped()
-    cancelled = draft.by_shop_line(add_units(order.cancelled, order.cancelling_units))
+    cancelled = draft.by_shop_line(add_units(state.cancelled, state.cancelling_units))
     lines = Counter[int]()
     for line_id, quantity in shipment.units.items():
         remaining = unshipped.get(line_id, Counter()) - in_earlier.get(line_id, Counter())
         candidates = [*sorted(remaining.elements()), *cancelled.get(line_id, Counter()).elements()]
-        if quantity > len(candidates) + shipped[line_id]:
+        if quantity > remaining.total() and only_in_shop[line_id]:
             lines.clear()
             break
         lines.update(candidates[:quantity])
-    not_shipped = add_units(open_units(order, draft.view.handed_over()), order.cancelled)
+    not_shipped = add_units(open_units(state, draft.view.handed_over()), state.cancelled)
     named = component_units(draft.view.placed.bundles, lines.items())
     return ShopShipment(
         id=shipment.id,

@@ -517,13 +517,29 @@ def test_units_that_are_added_and_shipped_between_two_reads_do_not_ship_again(co
     assert (shop.shipped(order), shop.unshipped(order), on_hand(shop)) == ({"CUP": 2}, {"TEA": 1}, 18)
 
 
-def test_a_shipment_with_the_units_of_an_unpaid_edit_keeps_the_order_on_hold(connect_in_memory):
+@pytest.mark.parametrize("first_cup", ["shipped", "removed"])
+def test_a_shipment_with_the_units_of_an_unpaid_edit_keeps_the_order_on_hold(connect_in_memory, first_cup):
     shop = open_shop(connect_in_memory)
-    order = shop.fake.checkout({"CUP": 1, "TEA": 1})
+    order = shop.fake.checkout({"CUP": 2, "TEA": 1})
     shop.settle()
-    shop.fake.set_quantity(order, "CUP", 2)
+    if first_cup == "shipped":
+        shop.fake.ship_part(order, {"CUP": 1}, "DHL0")
+    else:
+        shop.fake.set_quantity(order, "CUP", 1)
+    shop.settle()
+    shop.fake.set_quantity(order, "CUP", 3)
     shop.fake.ship_part(order, {"CUP": 2}, "DHL1")
     shop.settle()
     with pytest.raises(CommandRefused, match="no open question"):
         shop.execute(ConfirmGoodsLeft, order)
     assert any("only for goods that must still ship" in item.action for item in shop.items(order))
+
+
+@only_woocommerce
+def test_a_shipment_that_names_a_download_can_be_confirmed(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    shop.fake.add_product("EBOOK", stock=None, virtual=True)
+    order = ship_part_unread(shop, {"CUP": 2, "TEA": 1, "EBOOK": 1}, {"CUP": 2, "EBOOK": 1})
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert shop.shipped(order)["CUP"] == 2
