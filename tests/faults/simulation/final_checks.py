@@ -79,7 +79,7 @@ def _check_surcharges(oracle: Oracle, records: ProviderRecords) -> Iterator[Find
         if len(dict(rows)) < len(rows) or {n: row.captured for n, row in rows if row.captured} != captured:
             yield order_id, f"has the surcharges {captured}, at the gateway {rows}"
         for number, row in rows:
-            if order.holds and order.edits.pending and order.edits.pending.number == number:
+            if order.fraud_holds and order.edits.pending and order.edits.pending.number == number:
                 continue  # the capture waits until an operator releases the hold
             if row.amount > row.captured + row.voided and recorded[number].state != "unvoidable":
                 yield order_id, f"still holds funds for edit {number}"

@@ -93,6 +93,7 @@ class Order:
     edits: Edits = field(default_factory=Edits)
     renumbered: set[int] = field(default_factory=set)
     holds: set[str] = field(default_factory=set)
+    fraud_holds: set[str] = field(default_factory=set)
     cancelling: bool = False
     partial_cancel: bool = False
     closed: str = ""
@@ -196,6 +197,8 @@ def _hold(order: Order, _: str, event: Any) -> None:
     require(not order.closed and (not order.cancelling or order.partial_cancel), "held while closed or being cancelled")
     require((event.name or event.reason) not in order.holds, "a hold replaced another one")
     order.holds.add(event.name or event.reason)
+    if event.reason in {"HIGH_RISK_OF_FRAUD", "PAYMENT_REVIEW"}:
+        order.fraud_holds.add(event.name or event.reason)
 
 
 def _address_changed(order: Order, _: str, __: Any) -> None:
@@ -324,6 +327,7 @@ def _released_hold(order: Order, _: str, event: Any) -> None:
     require(name in order.holds, f"{name} released without a hold")
     require(not name.islower() or event.by in {name, "timer"}, f"{event.by} released the hold of {name}")
     order.holds.discard(name)
+    order.fraud_holds.discard(name)
     if event.reason == "NO_WAREHOUSE":
         order.refused_by.clear()
 
