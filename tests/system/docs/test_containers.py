@@ -32,7 +32,7 @@ def test_compose_variables_are_documented() -> None:
 
 
 def test_a_new_installation_gets_the_current_postgres_and_no_etcd() -> None:
-    [file] = re.findall(r"(?m)^\$ cp (\S+) \.env$", PAGE)
+    [file] = re.findall(r"(?m)^\$ cp -n (\S+) \.env$", PAGE)
     variables = dict(re.findall(r"(?m)^(\w+)=(.*)$", (ROOT / file).read_text(encoding="utf-8")))
     one_process = (ROOT / "deploy/one-process/docker-compose.yml").read_text(encoding="utf-8")
     assert f"image: {variables['POSTGRES_IMAGE']} " in one_process
