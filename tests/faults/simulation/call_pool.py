@@ -8,7 +8,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from orderwright.application.engine.order_runner import Call
-from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Job
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -43,6 +42,7 @@ class SimulatedCallPool:
             threads=0,
             breakers=worker.breakers,
             clock=worker.monotonic,
+            lease=lambda: self._lease() or -1,  # never None, because `_call` also sends the requests of a dead worker
             encrypt_note=worker.world.ports.encrypt_note,
         )
 
@@ -65,14 +65,7 @@ class SimulatedCallPool:
         """Make an admitted call. The worker can die or lose its lease between the status lookup and the request."""
         worker = self._worker
         worker.world.breaker_checker.called(self._dependency, worker.name)
-        lease = self._lease()
-
-        def check_lease() -> None:
-            if lease != self._lease():
-                raise Unavailable("the calling process died or lost its lease")
-            before_acting()
-
-        return worker.world.ports.call(request, inquire_first=inquire_first, act=act, before_acting=check_lease)
+        return worker.world.ports.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
 
     def _lease(self) -> int | None:
         worker = self._worker
