@@ -33,13 +33,13 @@ RETRY_DELAY = timedelta(hours=1)
 class CounterSales:
     """The counter of the shop `name`. It sells from `warehouse`, or else from the only warehouse that has the SKU.
 
-    The return of a parcel that Orderwright has not shipped needs an operator's confirmation, unless it `trusts_restocks`.
+    The return of a parcel that Orderwright has not shipped needs an operator's confirmation, unless it `follows_stock`.
     That is the setting `follow_stock`, without which the goods of an older order are also left to staff.
     """
 
     name: str
     warehouse: str
-    trusts_restocks: bool
+    follows_stock: bool
     handler: CommandHandler
     store: ShopStore
     dry_run: bool
@@ -57,14 +57,14 @@ class CounterSales:
         booked = []
         unconfirmed = []
         unbooked = Counter[str]()
-        departed = older_orders.departures(before, row, order, cursor) if self.trusts_restocks else ()
+        departed = older_orders.departures(before, row, order, cursor) if self.follows_stock else ()
         for movement in _without_bundles(
             self.handler, [*order.counter_movements, *departed], since=cursor.connected_at
         ):
             if movement.needs_count and row.order_id:  # the imported order gets a return instead
                 continue
             description = _describe(movement)
-            is_confirmed = self.trusts_restocks or bool(row.confirmed_restock and movement.at <= row.confirmed_restock)
+            is_confirmed = self.follows_stock or bool(row.confirmed_restock and movement.at <= row.confirmed_restock)
             needs_count = movement.needs_count and (movement.can_be_undone or not is_confirmed)
             try:
                 is_new = self._adjust(movement._replace(needs_count=needs_count), outcome.label)
