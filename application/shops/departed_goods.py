@@ -29,6 +29,7 @@ from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, on_stock
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.shop_connection import (
+    LINES,
     STATUS_HOLD,
     ShopOrderRead,
     ShopShipment,
@@ -87,6 +88,8 @@ class ConfirmGoodsLeft(OrderCommand):
             for number in view.process.shop.unresolved():
                 if conflict_key(number) in questions:
                     draft.resolve(number)
+        elif any(shipment.units is None for shipment in confirmed):
+            _ask_to_count_added(draft, expected - draft.kept())
         return draft.changes
 
     def effect(self, change: Transition) -> Effect:
@@ -277,6 +280,18 @@ def _ask_to_count_cancelled(draft: Draft, confirmed: Sequence[ShopShipment]) -> 
         if parcel_id in shipped and parcel_id not in before.handed_over() and not parcel.is_untracked():
             draft.add(request_check(draft.view, number, "deduction", unrecorded, draft.context))
             return
+
+
+def _ask_to_count_added(draft: Draft, missing: Counter[str]) -> None:
+    """Ask about the units of an edit that was never applied, because no parcel deducts them.
+
+    `missing` has the units that only the shop's order has, by the ID of the shop's line.
+    """
+    if not draft.view.process.shop.unresolved(LINES):  # the shop may still show units that were cancelled here
+        missing = missing - draft.totals(draft.view.order.cancelled)
+    goods = [f"{missing[line.id]} x {line.sku}" for line in draft.last_read.lines if missing[line.id]]
+    if goods:
+        draft.conflict(f"the shop's order also has {', '.join(goods)}; if those goods have left, count their stock")
 
 
 def _is_already_omitted(draft: Draft, sku: str, later: LaterStock) -> bool:

@@ -16,7 +16,7 @@ from orderwright.domain.process.core.attention_item import (
 )
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import ShopConflictDetected
+from orderwright.domain.process.core.shop_connection import LINES, ShopConflictDetected
 from orderwright.domain.process.shops.changes import (
     can_still_ship,
     conflict_hold_label,
@@ -64,6 +64,8 @@ def change_items(view: OrderView) -> Iterator[Item]:
 def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
+        if conflict.subject == LINES and has_shipped(view):
+            advice = f"If the goods that have left differ from those recorded here, count their stock. {advice}"
         if view.process.shop.refunded and has_shipped(view):
             advice += " If refunded goods are back, record their return here, so that they are restocked."
         actions: tuple[Action, ...] = ()
@@ -87,7 +89,9 @@ def _held_conflict_advice(view: OrderView, key: str, conflict: ShopConflictDetec
     goods = goods_to_ship(view)
     if key in departure_questions(view):
         confirm = Action(ActionName.CONFIRM_GOODS_LEFT, view.order_id, when=Condition.PARCEL_LEFT)
+        has_open_edit = any(other.edit for other in open_conflicts(view).values())
         question = Text(
+            "If the changed goods have left, first accept the shop's items. " if has_open_edit else "",
             "Have the goods left? Confirming that records ",
             goods_in_question(view),
             " as shipped. Otherwise release the hold, which ships ",

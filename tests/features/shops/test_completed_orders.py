@@ -6,7 +6,7 @@ from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.orders import ShopOrders
-from orderwright.commands import AdjustStock, CancelOrder, CountStock, HoldOrder
+from orderwright.commands import AdjustStock, CancelOrder, CountStock, DismissItem, HoldOrder, ReleaseOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Condition
 from tests.kit.fixtures.shops import any_storage
@@ -533,6 +533,57 @@ def test_a_shipment_with_the_units_of_an_unpaid_edit_keeps_the_order_on_hold(con
     with pytest.raises(CommandRefused, match="no open question"):
         shop.execute(ConfirmGoodsLeft, order)
     assert any("only for goods that must still ship" in item.action for item in shop.items(order))
+
+
+def complete_with_an_unpaid_cup(shop):
+    order = shop.order({"CUP": 2, "TEA": 1})
+    shop.fake.set_quantity(order, "CUP", 3)
+    shop.fake.ship_part(order, {"CUP": 3}, "DHL1")
+    shop.settle()
+    shop.fake.ship(order)
+    shop.settle()
+    return order
+
+
+def test_staff_record_an_added_unit_as_shipped_by_following_the_advice(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = complete_with_an_unpaid_cup(shop)
+    assert shop.follow_advice(order, true={Condition.DIFFERENCE_IS_PAID, Condition.PARCEL_LEFT}) == []
+    shop.settle()
+    assert (shop.shipped(order), shop.unshipped(order), shop.problems()) == ({"CUP": 3, "TEA": 1}, {}, [])
+    assert (on_hand(shop), shop.fake.available("CUP")) == (17, 17)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("decision", ["none", "release", "dismiss"])
+def test_confirming_without_an_added_unit_leads_to_a_count(connect_in_memory, decision):
+    shop = open_shop(connect_in_memory)
+    order = complete_with_an_unpaid_cup(shop)
+    edit, question, *_ = shop.items(order)
+    assert "first accept the shop's items" in question.action
+    if decision == "release":
+        shop.execute(ReleaseOrder, order, name="shop-1")
+    elif decision == "dismiss":
+        shop.execute(DismissItem, order, item=edit.key, note="seen")
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    assert (shop.shipped(order), shop.unshipped(order)) == ({"CUP": 2, "TEA": 1}, {})
+    assert "The shop's order also has 1 x CUP; if those goods have left, count their stock" in shop.problems(order)
+
+    shop.pipeline.client.execute(CountStock("north", "CUP", 17))
+    shop.settle()
+    assert (on_hand(shop), shop.fake.available("CUP")) == (17, 17)
+
+
+@only_woocommerce
+def test_a_unit_that_is_added_after_shipping_leads_to_a_count(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.order({"CUP": 2})
+    shop.ship(order)
+    shop.fake.set_quantity(order, "CUP", 3)
+    shop.settle()
+    assert any("differ from those recorded here, count their stock" in item.action for item in shop.items(order))
 
 
 @only_woocommerce
