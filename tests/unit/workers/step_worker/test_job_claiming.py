@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from orderwright.application.breakers.model import Breaker, State
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
@@ -14,6 +15,7 @@ from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claim
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox, WakeUp
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
+from tests.kit.contracts.store_helpers import settle
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore
 
@@ -24,6 +26,10 @@ class PaymentLimited(AllClosed):
     def __init__(self) -> None:
         self.grants_per_request = 4
         self.returned = 0
+        self.state = State.CLOSED
+
+    def cached(self, dependency: str, /) -> Breaker:
+        return Breaker(dependency=dependency, state=self.state)
 
     def limited(self) -> frozenset[str]:
         return frozenset({"payment"})
@@ -58,6 +64,7 @@ class Worker:
         self.breakers = PaymentLimited()
         lease = WorkerLease(self.store, "w", timedelta(seconds=30), lambda: None)
         lease.acquire()
+        self.owner = lease.current
         deps = Dependencies(
             store=self.store,
             calls=NoCalls(),
@@ -104,6 +111,15 @@ def test_unused_grants_are_returned(worker: Worker) -> None:
     worker.want(Step.CAPTURE, 1)
     assert worker.poll(1) == {"capture": 1}
     assert worker.breakers.returned == 3
+
+
+@pytest.mark.parametrize(("state", "retries"), [(State.CLOSED, 4), (State.RECOVERING, 2)])
+def test_a_retry_takes_two_grants_during_a_recovery(worker: Worker, state: State, retries: int) -> None:
+    worker.want(Step.CAPTURE, 10)
+    for job in worker.store.claim_oldest(10, [Step.CAPTURE], worker.owner):
+        settle(worker.store, job, "ready", error="timeout")
+    worker.breakers.state = state
+    assert worker.poll(1) == {"capture": retries}
 
 
 def test_claims_do_not_exceed_grants(worker: Worker) -> None:
