@@ -1,4 +1,4 @@
-"""Pytest plugin that prevents unit tests from using PostgreSQL, and distributes the slow tests among the processes."""
+"""Pytest plugin that prevents unit tests from using PostgreSQL, and distributes the tests among the processes."""
 
 from collections.abc import Generator
 from typing import NoReturn
@@ -10,8 +10,7 @@ from tests.kit.servers.postgres import PostgresServer
 
 BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
 CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
-LONG_TESTS = ("tests/faults/", "tests/system/")
-SLOW_TIER = (*LONG_TESTS, "tests/integration/")
+LONG_TESTS = ("tests/faults/", "tests/features/", "tests/system/")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -22,7 +21,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Send tests to one xdist worker if they share a broker, a cluster or the fixtures of a module.
 
-    The longest groups start first, so that no process has much left to do when the others have finished.
+    The longest groups start first, so that no process has much left to do when the others have finished. Even quick
+    tests are grouped, because the time that xdist spends on scheduling grows with the square of the number of groups.
     """
     for item in items:
         fixtures = set(getattr(item, "fixturenames", ()))
@@ -38,7 +38,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     grouped_files = {item.path for item in items if _has_group(item)}
     items.sort(key=lambda item: (item.path not in grouped_files, not item.nodeid.startswith(LONG_TESTS)))
     for item in items:
-        if item.nodeid.startswith(SLOW_TIER) and not _has_group(item) and not item.get_closest_marker("night"):
+        if not _has_group(item) and not item.get_closest_marker("night"):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
