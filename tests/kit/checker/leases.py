@@ -8,7 +8,8 @@ from tests.kit.checker.evidence import Event, Evidence, Row, parse_timestamp
 from tests.kit.checker.expect import Expect
 from tests.kit.checker.verdict import Findings
 
-EpochTimeline = list[tuple[datetime, int]]
+EpochTimeline = list[tuple[datetime, int, int]]  # the time, the last visible position and the token
+Deletion = tuple[datetime, int]  # the time and the position of the event that deleted a job
 APPEND_LOCK = 7301
 MIGRATION_LOCK = 0x6F77  # upper half of the lock key that is held throughout a migration
 TWO_PART_KEY = 2
@@ -17,8 +18,8 @@ TWO_PART_KEY = 2
 def writes_are_fenced(evidence: Evidence, expect: Expect) -> Findings:
     written = _writes_by_run(evidence)
     timelines = _epoch_timelines(evidence)
-    for (run, deleted_at), events in written.items():
-        highest, timeline = 0, [entry for entry in timelines.get(run, []) if not deleted_at or entry[0] > deleted_at]
+    for (run, deletion), events in written.items():
+        highest, timeline = 0, _after(deletion, timelines.get(run, []))
         for epoch, event in events:
             if epoch < highest:
                 yield (
@@ -34,24 +35,23 @@ def writes_are_fenced(evidence: Evidence, expect: Expect) -> Findings:
     yield from _leaked_locks(evidence, expect)
 
 
-def _writes_by_run(evidence: Evidence) -> dict[tuple[str, datetime | None], list[tuple[int, Event]]]:
+def _writes_by_run(evidence: Evidence) -> dict[tuple[str, Deletion | None], list[tuple[int, Event]]]:
     """Return each run's events with their fencing tokens, parsed from the command ID `run@epoch`.
 
     A recovery check deletes the order's waiting jobs and then creates them again, with new tokens. A job that requests a
-    payment sync before it starts is deleted and created again too. The key therefore includes the time of the latest
-    such event.
+    payment sync before it starts is deleted and created again too. The key therefore includes the latest such event.
     """
-    written = defaultdict[tuple[str, datetime | None], list[tuple[int, Event]]](list)
-    deleted_at: dict[str, datetime] = {}  # by order ID or by run
+    written = defaultdict[tuple[str, Deletion | None], list[tuple[int, Event]]](list)
+    deleted_at: dict[str, Deletion] = {}  # by order ID or by run
     for event in evidence.events:
         run, at, epoch = str(event.meta.get("command_id", "")).rpartition("@")
         if at and epoch.isdigit() and event.meta.get("causation_id") == run:
             deletions = [deleted_at[name] for name in (run, run.partition("/")[0]) if name in deleted_at]
             written[run, max(deletions, default=None)].append((int(epoch), event))
             if event.type == "PaymentSyncRequested" and event.data["reason"].startswith("before "):
-                deleted_at[run] = parse_timestamp(event.recorded_at)
+                deleted_at[run] = (parse_timestamp(event.recorded_at), event.position)
         if event.type == "RecoveryChecked":
-            deleted_at[event.order_id] = parse_timestamp(event.recorded_at)
+            deleted_at[event.order_id] = (parse_timestamp(event.recorded_at), event.position)
     return written
 
 
@@ -63,15 +63,23 @@ def _epoch_timelines(evidence: Evidence) -> dict[str, EpochTimeline]:
         for name, row in sample.get("step_runs", {}).items():
             if row["epoch"] is not None:
                 last[name] = row["epoch"]
-                timelines[name].append((at, row["epoch"]))
+                timelines[name].append((at, sample["head"], row["epoch"]))
             elif name in last:
-                timelines[name].append((at, last[name] + 1))
+                timelines[name].append((at, sample["head"], last[name] + 1))
     return timelines
+
+
+def _after(deletion: Deletion | None, timeline: EpochTimeline) -> EpochTimeline:
+    """Omit the samples of a deleted job. An event's time precedes its commit, so a later sample can still show the job."""
+    if deletion is None:
+        return timeline
+    deleted_at, position = deletion
+    return [(at, head, epoch) for at, head, epoch in timeline if at > deleted_at and head >= position]
 
 
 def _minimum_epoch(timeline: EpochTimeline, at: datetime) -> int:
     index = bisect_right(timeline, at, key=lambda entry: entry[0])
-    return max((epoch for _, epoch in timeline[:index]), default=0)
+    return max((epoch for _, _, epoch in timeline[:index]), default=0)
 
 
 def _reclaimed_from_live_owner(evidence: Evidence) -> Findings:
