@@ -28,12 +28,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, on_stock
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.domain.process.core.shop_connection import (
-    LINES,
-    STATUS_HOLD,
-    ShopOrderRead,
-    ShopShipment,
-)
+from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopOrderRead, ShopShipment
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value
 from orderwright.domain.process.payments.steps import begin_authorize
@@ -82,14 +77,15 @@ class ConfirmGoodsLeft(OrderCommand):
             confirmed.append(ShopShipment(id="", at=_completed_at(context)))
         for shipment in confirmed:
             _confirm(draft, shipment)
-        _ask_to_count_cancelled(draft, confirmed)
+        cancelled = _cancelled_units(draft, confirmed)
+        _ask_to_count_cancelled(draft, cancelled)
         expected = Counter({line.id: line.quantity - line.refunded for line in last_read.lines})
         if expected <= draft.kept():  # otherwise cancelled goods may have left, and the conflict stops their refund
             for number in view.process.shop.unresolved():
                 if conflict_key(number) in questions:
                     draft.resolve(number)
         elif any(shipment.units is None for shipment in confirmed):
-            _ask_to_count_added(draft, expected - draft.kept())
+            _report_extra_units(draft, expected - draft.kept() - draft.totals(cancelled))
         return draft.changes
 
     def effect(self, change: Transition) -> Effect:
@@ -263,8 +259,8 @@ def _ask_to_count_again(draft: Draft, number: int, shown_at: datetime) -> None:
     draft.add(request_check(draft.view, number, "deduction", counted, draft.context))
 
 
-def _ask_to_count_cancelled(draft: Draft, confirmed: Sequence[ShopShipment]) -> None:
-    """Ask about the units of these shipments that were cancelled before the answer, because no parcel deducts them."""
+def _cancelled_units(draft: Draft, confirmed: Sequence[ShopShipment]) -> tuple[Units, ...]:
+    """Return the units of these shipments that were cancelled before the answer."""
     before = draft.initial
     named = add_units((), [units for shipment in confirmed for units in shipment.units or ()])
     unrecorded = common_units(subtract_units(named, unshipped_physical_units(before)), before.order.cancelled)
@@ -274,22 +270,26 @@ def _ask_to_count_cancelled(draft: Draft, confirmed: Sequence[ShopShipment]) -> 
         later = [event for event in draft.context.recorded(orders.LinesCancelled) if event.at >= all_left_at]
         cancelled = [units for event in later for units in event.units if not lines[units.line].digital]
         unrecorded = common_units(add_units(unrecorded, cancelled), before.order.cancelled)
+    return unrecorded
+
+
+def _ask_to_count_cancelled(draft: Draft, cancelled: Sequence[Units]) -> None:
+    """Ask about cancelled units that may have left, because no parcel deducts them."""
+    before = draft.initial
     shipped = draft.view.handed_over()
     for number, parcel in sorted(draft.view.fulfillments.items()):
         parcel_id = fulfillment_id(before.order_id, number)
         if parcel_id in shipped and parcel_id not in before.handed_over() and not parcel.is_untracked():
-            draft.add(request_check(draft.view, number, "deduction", unrecorded, draft.context))
+            draft.add(request_check(draft.view, number, "deduction", cancelled, draft.context))
             return
 
 
-def _ask_to_count_added(draft: Draft, missing: Counter[str]) -> None:
-    """Ask about the units of an edit that was never applied, because no parcel deducts them.
+def _report_extra_units(draft: Draft, extra: Counter[str]) -> None:
+    """Report the units that only the shop's order has. `extra` has them by the ID of the shop's line.
 
-    `missing` has the units that only the shop's order has, by the ID of the shop's line.
+    A stock check cannot name them, because it needs an order line, and an edit that was never applied has none.
     """
-    if not draft.view.process.shop.unresolved(LINES):  # the shop may still show units that were cancelled here
-        missing = missing - draft.totals(draft.view.order.cancelled)
-    goods = [f"{missing[line.id]} x {line.sku}" for line in draft.last_read.lines if missing[line.id]]
+    goods = [f"{extra[line.id]} x {line.sku}" for line in draft.last_read.lines if extra[line.id]]
     if goods:
         draft.conflict(f"the shop's order also has {', '.join(goods)}; if those goods have left, count their stock")
 

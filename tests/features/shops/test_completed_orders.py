@@ -576,6 +576,50 @@ def test_confirming_without_an_added_unit_leads_to_a_count(connect_in_memory, de
     assert (on_hand(shop), shop.fake.available("CUP")) == (17, 17)
 
 
+def requests_to_count(shop, order):
+    return [item.problem for item in shop.items(order) if item.kind == "stock_check" or "count" in item.problem]
+
+
+@only_woocommerce
+def test_an_earlier_cancellation_does_not_hide_an_added_unit(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.order({"CUP": 3, "TEA": 2})
+    shop.fake.set_quantity(order, "CUP", 2)
+    shop.settle()
+    shop.advance(600)
+    shop.fake.set_quantity(order, "CUP", 3)
+    shop.fake.refund(order, {"TEA": 1})  # so the payment is in doubt, and the edit does not stay pending
+    shop.fake.ship_part(order, {"CUP": 3}, "DHL1")
+    shop.settle()
+    shop.fake.ship(order)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    [request] = requests_to_count(shop, order)
+    assert (shop.shipped(order)["CUP"], "1 x CUP" in request) == (2, True)
+
+
+@pytest.mark.parametrize("sku", ["CUP", "SET"])
+@pytest.mark.parametrize("is_cancelled_first", [True, False])
+def test_a_cancelled_unit_that_the_completed_order_still_has_leads_to_one_count(connect, sku, is_cancelled_first):
+    shop = open_shop(connect)
+    shop.pipeline.client.set_bundle("SET", [BundleComponent(sku="CUP", quantity=1)])
+    shop.fake.add_product("SET", stock=5)
+    order = shop.fake.checkout({sku: 3})
+    shop.sync()
+    shop.execute(HoldOrder, order)
+    steps = [lambda: shop.execute(CancelOrder, order, lines={1: 1}), lambda: shop.fake.ship(order)]
+    for step in steps if is_cancelled_first else reversed(steps):
+        step()
+        shop.settle()
+        shop.advance(600)
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    [request] = requests_to_count(shop, order)
+    assert on_hand(shop) == 18
+    assert f"1 x {sku if is_cancelled_first else 'CUP'}" in request
+
+
 @only_woocommerce
 def test_a_unit_that_is_added_after_shipping_leads_to_a_count(connect_in_memory):
     shop = open_shop(connect_in_memory)
