@@ -291,7 +291,8 @@ def _report_extra_units(draft: Draft, extra: Counter[str]) -> None:
     """
     goods = [f"{extra[line.id]} x {line.sku}" for line in draft.last_read.lines if extra[line.id]]
     if goods:
-        draft.conflict(f"the shop's order also has {', '.join(goods)}; if those goods have left, count their stock")
+        advice = "if those goods have left, count their stock, or for a bundle that of its components"
+        draft.conflict(f"the shop's order also has {', '.join(goods)}; {advice}", holds_goods=False)
 
 
 def _is_already_omitted(draft: Draft, sku: str, later: LaterStock) -> bool:

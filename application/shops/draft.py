@@ -72,6 +72,7 @@ class Draft:
         shipment: ShopShipment | None = None,
         is_payment_in_doubt: bool = False,
         replaces: str = "",
+        holds_goods: bool = True,
     ) -> None:
         """Ask an operator to decide, and hold whatever has not shipped. `description` must not contain personal data.
 
@@ -80,7 +81,7 @@ class Draft:
         """
         if once_per and self.has_conflict(once_per, description):
             return
-        hold = self._hold_for_conflict(replaces)
+        hold = self._hold_for_conflict(replaces) if holds_goods else ""
         conflict = ShopConflictDetected(
             description=description,
             hold=hold,

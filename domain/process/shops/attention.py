@@ -16,7 +16,7 @@ from orderwright.domain.process.core.attention_item import (
 )
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import LINES, ShopConflictDetected
+from orderwright.domain.process.core.shop_connection import EXPECTED_UNITS, LINES, ShopConflictDetected
 from orderwright.domain.process.shops.changes import (
     can_still_ship,
     conflict_hold_label,
@@ -64,7 +64,8 @@ def change_items(view: OrderView) -> Iterator[Item]:
 def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
-        if conflict.subject == LINES and has_shipped(view):
+        is_about_goods = conflict.subject in {LINES, EXPECTED_UNITS} or conflict.is_payment_in_doubt
+        if is_about_goods and has_shipped(view):
             advice = f"If the goods that have left differ from those recorded here, count their stock. {advice}"
         if view.process.shop.refunded and has_shipped(view):
             advice += " If refunded goods are back, record their return here, so that they are restocked."

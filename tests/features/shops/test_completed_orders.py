@@ -569,7 +569,8 @@ def test_confirming_without_an_added_unit_leads_to_a_count(connect_in_memory, de
     shop.execute(ConfirmGoodsLeft, order)
     shop.settle()
     assert (shop.shipped(order), shop.unshipped(order)) == ({"CUP": 2, "TEA": 1}, {})
-    assert "The shop's order also has 1 x CUP; if those goods have left, count their stock" in shop.problems(order)
+    [request] = requests_to_count(shop, order)
+    assert request.startswith("The shop's order also has 1 x CUP; if those goods have left, count their stock")
 
     shop.pipeline.client.execute(CountStock("north", "CUP", 17))
     shop.settle()
@@ -618,6 +619,56 @@ def test_a_cancelled_unit_that_the_completed_order_still_has_leads_to_one_count(
     [request] = requests_to_count(shop, order)
     assert on_hand(shop) == 18
     assert f"1 x {sku if is_cancelled_first else 'CUP'}" in request
+
+
+def test_a_request_to_count_does_not_hold_a_download(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    shop.fake.add_product("EBOOK", stock=None, virtual=True)
+    order = shop.fake.checkout({"CUP": 3, "EBOOK": 1})
+    shop.sync()
+    shop.execute(HoldOrder, order)
+    own_holds = set(shop.view(order).order.holds)
+    shop.execute(CancelOrder, order, lines={1: 1})
+    shop.settle()
+    shop.advance(600)
+    shop.fake.ship(order)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (len(requests_to_count(shop, order)), set(shop.view(order).order.holds)) == (1, own_holds)
+
+
+@only_woocommerce
+def test_an_added_unit_that_is_shipped_and_then_refunded_leads_to_a_count(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = complete_with_an_unpaid_cup(shop)
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    shop.execute(ConfirmGoodsLeft, order)
+    shop.settle()
+    assert any("CUP" in item.problem and "count their stock" in item.action for item in shop.items(order))
+
+
+@only_woocommerce
+@pytest.mark.parametrize("ending", ["remove", "complete"])
+def test_the_units_of_a_released_edit_are_listed_until_staff_end_them_in_the_shop(connect_in_memory, ending):
+    shop = open_shop(connect_in_memory)
+    order = shop.order({"CUP": 2})
+    shop.fake.set_quantity(order, "CUP", 3)
+    shop.settle()
+    shop.execute(ReleaseOrder, order, name="shop-1")
+    shop.settle()
+    shop.ship(order)
+    shop.settle()
+    [item] = shop.items(order)
+    assert "still expects 1 x CUP" in item.problem
+    assert "count their stock" in item.action
+
+    if ending == "remove":
+        shop.fake.set_quantity(order, "CUP", 2)
+    else:
+        shop.fake.ship(order)
+    shop.settle()
+    assert (shop.fake.state(order), shop.problems(), on_hand(shop)) == ("completed", [], 18)
 
 
 @only_woocommerce
