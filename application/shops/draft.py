@@ -63,7 +63,7 @@ class Draft:
             return refusal
         return None
 
-    def conflict(
+    def conflict(  # noqa: PLR0913 - the fields of the event
         self,
         description: str,
         *,
