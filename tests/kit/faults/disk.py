@@ -45,6 +45,12 @@ def filled(folder: Path) -> Iterator[None]:
         filler.join(30)
 
 
+def reserve(file: Path, megabytes: int) -> None:
+    """Allocate space after the end of the file, so that it can grow on a full disk."""
+    space = [f"--offset={file.stat().st_size}", f"--length={megabytes}MiB"]
+    subprocess.run(["fallocate", "--keep-size", *space, str(file)], check=True, capture_output=True, timeout=20)
+
+
 def free_bytes(folder: Path) -> int:
     stats = os.statvfs(folder)
     return stats.f_bavail * stats.f_frsize

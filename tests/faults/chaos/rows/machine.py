@@ -15,7 +15,7 @@ from tests.faults.chaos.matrix import UnsupportedEnvironment, row
 from tests.faults.chaos.run import Run
 from tests.kit.faults import network_namespace
 from tests.kit.faults.clocks import Clock
-from tests.kit.faults.disk import filled, free_bytes
+from tests.kit.faults.disk import filled, free_bytes, reserve
 from tests.kit.waiting import await_that
 
 HOUR_S = 3600.0
@@ -74,11 +74,12 @@ def _probe(namespace: network_namespace.NetworkNamespace, dsn: str) -> "subproce
     "the disk with the database and its WAL is full",
     group="disk",
     level="N",
-    errors=("disk", "space"),
+    errors=("disk", "space", "write error might be permanent"),
     outage_s=60,
 )
 def full_disk(run: Run) -> None:
     cluster = run.shop.cluster
+    reserve(cluster.folder / "postgres.log", 8)  # the checker needs every error with its cause
     with run.load(60, seconds=3):
         run.await_started(5)
         with filled(cluster.folder):

@@ -55,6 +55,17 @@ def test_filled_disk_has_no_free_space_until_the_block_exits(tmp_path: Path) -> 
     assert list(folder.iterdir()) == []
 
 
+@pytest.mark.skipif(bool(disk.skip_reason()), reason=disk.skip_reason())
+def test_a_file_with_reserved_space_grows_on_a_full_disk(tmp_path: Path) -> None:
+    log = tmp_path / "disk" / "log"
+    with disk.small_disk(log.parent, 2):
+        log.write_bytes(b"start")
+        disk.reserve(log, 1)
+        with disk.filled(log.parent), log.open("ab") as file:
+            file.write(b"x" * 65536)
+        assert log.read_bytes() == b"start" + b"x" * 65536
+
+
 @pytest.mark.skipif(bool(power.skip_reason()), reason=power.skip_reason())
 def test_power_failure_loses_only_unsynced_writes(tmp_path: Path) -> None:
     folder = tmp_path / "disk"
