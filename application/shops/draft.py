@@ -77,7 +77,7 @@ class Draft:
         """Ask an operator to decide, and hold whatever has not shipped. `description` must not contain personal data.
 
         `once_per` is a cause that raises only one conflict. `replaces` is the subject of a conflict whose hold this
-        one takes over. `ShopConflictDetected` defines the other arguments.
+        one takes over. Without `holds_goods`, it holds nothing. `ShopConflictDetected` defines the other arguments.
         """
         if once_per and self.has_conflict(once_per, description):
             return
