@@ -13,7 +13,7 @@ resources:
 images:
   - name: orderwright
     newName: registry.example/orderwright
-    newTag: 0.6.0
+    newTag: 0.7.0
 patches:
   - path: config.yaml
   - path: worker.yaml
