@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from types import TracebackType
-from typing import TYPE_CHECKING, Protocol, Self
+from typing import TYPE_CHECKING, NamedTuple, Protocol, Self
 from urllib.parse import urlsplit
 from uuid import uuid4
 
@@ -131,10 +131,15 @@ class OrderProducer:
         if self._redirection and (substitute := self._redirection.substitute()):
             return list(substitute.submit_many(orders))
         validated = [_validate(order) for order in orders]
-        valid = [document for document in validated if isinstance(document, bytes)]
-        chunks = batches_by_bytes(valid, BATCH_SIZE, BATCH_BYTES, len)
-        outcomes = iter([outcome for chunk in chunks for outcome in self._transport.submit(chunk)])
-        return [next(outcomes) if isinstance(document, bytes) else document for document in validated]
+        valid = [item for item in validated if isinstance(item, _ValidOrder)]
+        chunks = batches_by_bytes(valid, BATCH_SIZE, BATCH_BYTES, lambda item: len(item.document))
+        outcomes = iter([outcome for chunk in chunks for outcome in self._send(chunk)])
+        return [next(outcomes) if isinstance(item, _ValidOrder) else item for item in validated]
+
+    def _send(self, orders: Sequence["_ValidOrder"]) -> Sequence[Outcome]:
+        if type(self._transport) is DatabaseTransport:  # a subclass may override `submit`
+            return self._transport.accept([order.parsed for order in orders])
+        return self._transport.submit([order.document for order in orders])
 
 
 class Transport(Protocol):
@@ -177,7 +182,10 @@ class DatabaseTransport:
         self.close = close
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
-        orders = [parse_order(document) for document in documents]
+        return self.accept([parse_order(document) for document in documents])
+
+    def accept(self, orders: Sequence[OrderSubmission]) -> Sequence[Outcome]:
+        """Store orders that the caller has already parsed."""
         backoff = Backoff(within_s=self._timeout_s)
         while True:
             try:
@@ -243,14 +251,18 @@ class BrokerTransport:
         inbound.ack()
 
 
-def _validate(order: Document) -> bytes | Refused:
-    """Return the order as JSON, or its validation errors."""
+class _ValidOrder(NamedTuple):
+    document: bytes
+    parsed: OrderSubmission
+
+
+def _validate(order: Document) -> _ValidOrder | Refused:
+    """Return the order as JSON and in parsed form, or return its validation errors."""
     try:
         document = to_json(order)
-        parse_order(document)
+        return _ValidOrder(document, parse_order(document))
     except Refusal as refusal:
         return Refused(order_id=refusal.order_id, errors=refusal.errors)
-    return document
 
 
 def _open_broker_transport(runtime: "Runtime") -> Transport:

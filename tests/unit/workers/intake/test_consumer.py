@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from math import inf
 from queue import Queue
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -16,6 +17,7 @@ from orderwright.application.intake.reply_codec import decode_outcome, encode_ou
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable
+from orderwright.entrypoints.client import order_producer
 from orderwright.entrypoints.client.order_producer import BrokerTransport, DatabaseTransport, OrderProducer
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.memory_connection import QueueRegistry
@@ -397,6 +399,26 @@ def test_database_transport_retries_until_its_timeout() -> None:
 
     with pytest.raises(StoreUnavailable):
         OrderProducer(DatabaseTransport(UnavailableIntake(), lambda: None, timeout_s=0.0)).submit(document())
+
+
+def test_an_order_for_the_database_is_parsed_once() -> None:
+    producer = OrderProducer(DatabaseTransport(new_intake(FaultyStore()), lambda: None))
+    with patch.object(order_producer, "parse_order", wraps=order_producer.parse_order) as parse:
+        outcomes = list(producer.submit_many([document(), b"{}", document(order_id="SHOP-2")]))
+    assert [type(outcome) for outcome in outcomes] == [Accepted, Refused, Accepted]
+    assert parse.call_count == 3
+
+
+def test_a_custom_transport_receives_plain_bytes() -> None:
+    received: list[bytes] = []
+
+    class RecordingTransport(DatabaseTransport):
+        def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
+            received.extend(documents)
+            return super().submit(documents)
+
+    assert OrderProducer(RecordingTransport(new_intake(FaultyStore()), lambda: None)).submit(document()) == "SHOP-1"
+    assert [type(item) for item in received] == [bytes]
 
 
 def test_batch_size_is_limited_in_bytes() -> None:
