@@ -116,6 +116,7 @@ class _Channel(HTTPChannel):
 
     error_task_class = _ErrorTask
     _request_started = 0.0
+    _is_sending = False
     pool: _Pool
     queued_at = 0.0
     is_running = False
@@ -151,6 +152,20 @@ class _Channel(HTTPChannel):
         with self.outbuf_lock:
             self.has_responded = True
             return super().write_soon(data)
+
+    def writable(self) -> bool:
+        """Return False while a request's thread sends, because the main loop would busy-wait for that thread's lock.
+
+        The thread wakes the main loop if it leaves data unsent.
+        """
+        return not self._is_sending and super().writable()
+
+    def _flush_some(self, do_close: bool = True) -> object:  # noqa: FBT001, FBT002 - the signature of waitress
+        self._is_sending = True
+        try:
+            return super()._flush_some(do_close)  # type: ignore[misc]
+        finally:
+            self._is_sending = False
 
     def refuse(self, error: Transient) -> None:
         """Respond with status 503 and close the connection, unless a response has begun. Call from the main loop.

@@ -8,6 +8,7 @@ from threading import Event, Semaphore, Thread
 from typing import TYPE_CHECKING
 
 import pytest
+from waitress.channel import HTTPChannel
 from werkzeug.wrappers import Request, Response
 
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
@@ -80,6 +81,31 @@ def test_proxy_headers_reach_the_application(start: Start) -> None:
         response = read_all(sock)
     assert response.endswith(b"192.0.2.1")
     assert b"waitress" not in response.lower()
+
+
+def test_a_response_larger_than_all_buffers_arrives_complete(start: Start) -> None:
+    chunks = [bytes([number]) * 1_000_000 for number in range(40)]
+    role, _ = start(Response(chunks))
+    with send_request(role) as sock, sock.makefile("rb") as response:
+        is_complete = response.read().endswith(b"\r\n\r\n" + b"".join(chunks))
+    assert is_complete
+
+
+def test_the_main_loop_does_not_poll_a_connection_while_a_thread_sends(
+    start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send = HTTPChannel.send
+    is_polled = []
+
+    def observed_send(channel: HTTPChannel, data: bytes, *, do_close: bool) -> int:
+        is_polled.append(bool(channel.writable()))
+        return send(channel, data, do_close)
+
+    monkeypatch.setattr(HTTPChannel, "send", observed_send)
+    role, _ = start(Response("done"))
+    with send_request(role) as sock:
+        assert read_all(sock).endswith(b"done")
+    assert set(is_polled) == {False}
 
 
 def test_shutdown_finishes_in_flight_requests_and_rejects_new_ones(start: Start, view: BlockedView) -> None:
