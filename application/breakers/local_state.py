@@ -18,7 +18,8 @@ from collections import Counter, deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
@@ -35,7 +36,7 @@ class TripReason:
     failure_rate: float
 
 
-class _Call(NamedTuple):
+class _Call(Struct, frozen=True):
     at: float
     order_id: str
     failed: bool

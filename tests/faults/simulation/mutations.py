@@ -53,7 +53,7 @@ def _key_for_every_attempt(call_service: Any) -> Any:
         call = submitted.call
         if hasattr(call.request, "key"):
             fresh = structs.replace(call.request, key=f"{call.request.key}~{call.job.epoch}")
-            submitted = structs.replace(submitted, call=replace(call, request=fresh, inquire=False))
+            submitted = structs.replace(submitted, call=structs.replace(call, request=fresh, inquire=False))
         return call_service(self, submitted, caller)
 
     return with_fresh_key
