@@ -9,10 +9,11 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from orderwright.domain.fulfillment import Fulfillment, Printout
 from orderwright.domain.process.accounts.capture_amounts import gross_value, units_not_cancelled
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import ParcelProblem, Return, ReturnCredited
-from orderwright.domain.values import by_line, subtract_units
+from orderwright.domain.values import by_line, common_units, subtract_units
 
 NO_PARCEL = 0
 """The number for units that are in no parcel."""
@@ -49,6 +50,9 @@ def surplus_shares(view: OrderView) -> dict[int, int]:
             continue
         sent = parcel.as_shipped().units if parcel.sent_anyway else parcel.sent
         sent = subtract_units(sent, [units for each in accepted if each.source == number for units in each.units])
+        if labels := _possible_labels(parcel):
+            collected = [common_units(sent, subtract_units(label.units, parcel.units)) for label in labels]
+            sent = max(collected, key=lambda units: by_line(units).total())
         before = sum(shares(view).values())
         view = replace(view, order=replace(view.order, cancelled=subtract_units(view.order.cancelled, sent)))
         amounts[number] = sum(shares(view).values()) - before
@@ -157,6 +161,15 @@ def price(view: OrderView, units: Counter[int]) -> int:
     cash = view.returns.link.to_collect or placed.cash_on_delivery
     value = sum((line.discount or 1) * units[line.number] // line.quantity for line in placed.lines)
     return cash * value // sum(line.discount or 1 for line in placed.lines)
+
+
+def _possible_labels(parcel: Fulfillment) -> list[Printout]:
+    """Return the documents that can have given the label its amount: the exported addresses, or else the packing slips.
+
+    An old version counts until staff discard it, because a new download does not replace the label on the box.
+    """
+    with_units = [printout for printout in parcel.printouts if printout.units]
+    return [printout for printout in with_units if printout.document == "address"] or with_units
 
 
 def _cancelled_cash(view: OrderView) -> int:

@@ -13,6 +13,9 @@ from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.queries.point_in_time import order_events
 from orderwright.application.reports.sales import sales_rows
+from orderwright.application.shipping.packer_question import question_for_packer
+from orderwright.application.shipping.packing import ShipCheckedParcel
+from orderwright.application.shipping.printing import record_printed
 from orderwright.application.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
@@ -162,6 +165,40 @@ def test_a_cancelled_parcel_that_shipped_anyway_collects_its_cash_only_on_delive
     assert (paid_and_owed(shop), cash_questions(shop)) == ((cash, cash), [])
     assert movements(shop.store, "payment_method net") == ([("Cash on delivery", cash)] if cash else [])
     assert sum(row.total for row in sales_rows(shop.store, ALL_DAYS)) == 0
+
+
+@pytest.mark.parametrize(
+    ("before", "afterward", "is_discarded", "surplus"),
+    [
+        ([], [], False, 3000),
+        (["address"], [], False, 3000),
+        (["address"], ["slip"], False, 3000),
+        (["address"], ["address"], False, 3000),
+        (["address"], ["address"], True, 0),
+        (["slip"], ["slip"], True, 0),
+        (["slip"], ["address"], False, 0),
+        ([], ["address"], False, 0),
+    ],
+)
+def test_a_corrected_label_collects_nothing_for_cancelled_goods(shop, before, afterward, is_discarded, surplus):
+    def download(documents):
+        for document in documents:
+            record_printed(shop.store, document, [(shop.view("o1"), 1)], actor="packer")
+
+    shop.fill(cup=3, pot=1)
+    order(shop)
+    download(before)
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    download(afterward)
+    if is_discarded:
+        shop.do(ShipCheckedParcel("o1", parcel=1, answered=question_for_packer(shop.view("o1"), 1).revision))
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1}))
+    assert cash_questions(shop) == ([surplus] if surplus else [])
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert paid_and_owed(shop) == (1000 + SHIPPING + surplus, surplus)
+    assert movements(shop.store, "net") == [(1000 + SHIPPING + surplus,)]
+    shop.do(c.CollectPayment("o1", how="elsewhere"))
+    assert paid_and_owed(shop) == (TOTAL, 0)
 
 
 def test_a_parcel_that_shipped_anyway_collects_nothing_for_another_cancelled_parcel(shop):

@@ -90,9 +90,21 @@ def _delivered_surplus(events: list[Event]) -> Counter[int]:
     kinds = {"Delivered", "Undelivered", "DeliveryWithdrawn"}
     outcomes = {event.subject: event.type for event in events if event.type in kinds}
     delivered = [event for event in events if outcomes.get(event.subject) == "Delivered"]
-    sent = [units for row in _own(delivered, "SentAnyway") for units in row.get("units", [])]
+    reports = [event for event in delivered if event.type == "SentAnyway" and not _has_corrected_label(event, events)]
+    sent = [units for row in _own(reports, "SentAnyway") for units in row.get("units", [])]
     accepted = [units for row in _own(delivered, "ShipmentAccepted") for units in row["units"]]
     return by_line(sent) - by_line(accepted)
+
+
+def _has_corrected_label(report: Event, events: list[Event]) -> bool:
+    """Return whether the label's amount comes from a document without the lines that shipped anyway."""
+    own = [event for event in events if event.subject == report.subject]
+    discarded = [printout for row in _own(own, "PrintoutsDiscarded") for printout in row["printouts"]]
+    kept = [row["printout"] for row in _own(own, "ParcelPrinted") if row["printout"] not in discarded]
+    for document in ("address", "slip"):
+        if listed := [units for each in kept if each["document"] == document for units in each.get("units", [])]:
+            return not by_line(listed) & by_line(report.data.get("units", []))
+    return False
 
 
 def _undelivered(model: OrderModel, events: list[Event]) -> int:
