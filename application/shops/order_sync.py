@@ -196,6 +196,7 @@ class SyncShopOrder(OrderCommand):
         if _is_restored(draft, order) and restored_orders.can_continue(draft, order, self.options):
             return SyncResult(draft.view, draft.changes, uncounted=order.reserved, is_restored=True)
 
+        shipments.withhold_old_numbers(draft, order)
         pending_lines = lines.check_cancellations(draft)
         order = _check_moved_lines(draft, order)
         followed = self._follow(draft, order, original, pending_lines)

@@ -68,6 +68,21 @@ def follow_shipments(draft: Draft, order: OrderSnapshot) -> tuple[str, ...]:
     return tuple(sorted(shipment_ids.union(draft.last_read.shipments)))
 
 
+def withhold_old_numbers(draft: Draft, order: OrderSnapshot) -> None:
+    """Send no tracking number that may be from before the upgrade, for a parcel that was not to be reported.
+
+    Releases up to 0.6.0 ignored such a number. Only the missing payment method shows that they stored the last read.
+    """
+    if draft.last_read.payment_method or not order.payment_method:
+        return
+    for number in sorted(unreported_parcels(draft).keys() & _latest_reports(draft.view).keys()):
+        tracking = _tracking(draft.view.fulfillments[number])
+        if order.status in ENDED:
+            mark_reported(draft, number)
+        elif not any(_is_same_number(shipment.tracking, tracking) for shipment in order.shipments):
+            _leave_number_to_staff(draft, number, holds_goods=False)
+
+
 def is_newly_completed(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether the shop has completed the order, and no earlier read has acted on that."""
     last_read = draft.last_read
@@ -170,6 +185,12 @@ def mark_reported(draft: Draft, number: int, shipment: str = "", *, lacks_number
 def _latest_reports(view: OrderView) -> dict[int, ParcelReported]:
     """Return the reports by parcel. A parcel gets a second one if its tracking number reaches the shop later."""
     return {report.parcel: report for report in view.process.shop.reports}
+
+
+def _leave_number_to_staff(draft: Draft, number: int, *, holds_goods: bool = True) -> None:
+    tracking = _tracking(draft.view.fulfillments[number])
+    description = f"the shop lacks the corrected tracking number {tracking} of parcel {number}"
+    draft.differ(f"tracking-{number}", description, values=tracking, holds_goods=holds_goods)
 
 
 def _is_number_left_to_staff(view: OrderView, number: int) -> bool:
@@ -405,7 +426,6 @@ def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
             mark_reported(draft, report.parcel, report.shipment)
         needs_staff = report.tracking or shown or _is_number_left_to_staff(draft.view, report.parcel)
         if needs_staff and tracking != report.tracking and not is_shown:
-            description = f"the shop lacks the corrected tracking number {tracking} of parcel {report.parcel}"
-            draft.differ(f"tracking-{report.parcel}", description, values=tracking)
+            _leave_number_to_staff(draft, report.parcel)
         else:
             draft.agree(f"tracking-{report.parcel}")

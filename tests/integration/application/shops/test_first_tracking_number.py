@@ -1,11 +1,13 @@
 """Test a tracking number that staff report after the shop's completion has shipped the parcel."""
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright.application.imports.order_conversion import ImportOptions, convert
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
 from orderwright.application.shops import shipments
 from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.shops.order_sync import SyncShopOrder
 from orderwright.commands import ShipParcel
 from tests.kit.shop.connected import STAFF
 
@@ -62,6 +64,27 @@ def test_a_number_that_an_earlier_release_left_to_staff_is_not_sent(connect, mon
     shop.settle()
     assert shop.fake.shipping_emails(order) == emails
     assert shop.problems() == ["The shop lacks the corrected tracking number DHL1 of parcel 1"]
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_parcel_that_an_earlier_release_did_not_report_is_left_to_staff(connect, monkeypatch):
+    shop = connect(settings=PORTAL)
+    new_read = SyncShopOrder._new_read
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(
+            SyncShopOrder, "_new_read", lambda *args, **options: replace(new_read(*args, **options), payment_method="")
+        )
+        order = shop.order()
+        shop.fake.ship(order)
+        shop.settle()
+        shop.execute(ConfirmGoodsLeft, order)
+    emails = shop.fake.shipping_emails(order)
+    shop.execute(ShipParcel, order, tracking="DHL1", correct=True)
+    for _ in range(2):
+        shop.sync(since=shop.start)
+        shop.settle()
+        assert shop.fake.shipping_emails(order) == emails
+        assert shop.problems() == ["The shop lacks the corrected tracking number DHL1 of parcel 1"]
 
 
 @pytest.mark.parametrize("platform", ["shopify"])
