@@ -266,14 +266,16 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
 
         _warn_to_pull(cli, runtime.queries.pick_list.to_pull())
         _warn_of_old_reads(cli, runtime)
+        plans = shipper.plan(shipments)
         code = execute_rows(
             cli,
-            shipper.plan(shipments),
+            plans,
             ship,
             operation=ShipParcel.operation,
             summary="parcels shipped",
             label=lambda plan: ": ".join(filter(None, (plan.location, plan.shipment.name))),
             rejected="skipped",
+            additional=sum(plan.is_extra_row for plan in plans),
         )
     cli.echo(*to_collect)
     if totals := describe_totals(effects):

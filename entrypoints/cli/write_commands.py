@@ -191,11 +191,13 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     summary: str,
     label: Callable[[R], str] = lambda row: row.location,
     rejected: str = "rejected",
+    additional: int = 0,
 ) -> int:
     """Execute each row and return the exit code. A row with the status `too_late` counts as rejected.
 
     A dry run prints the effect of every row. `summary` is a noun and a participle, such as "parcels shipped", and
-    `rejected` is its word for rejected rows.
+    `rejected` is its word for rejected rows. `additional` is the number of rows that change nothing, because they have
+    the same subject as another row. The summary counts them separately.
     """
     applied = unchanged = messages = 0
     with progress(summary) as show:
@@ -219,13 +221,18 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     if messages > MAX_MESSAGES:
         cli.echo(f"... and {messages - MAX_MESSAGES} more messages not shown")
     succeeded = applied + unchanged
-    others = {"unchanged": unchanged, rejected: len(rows) - succeeded}
+    others = {
+        "unchanged": unchanged - additional,
+        rejected: len(rows) - succeeded,
+        "additional row" if additional == 1 else "additional rows": additional,
+    }
+    total = len(rows) - additional
     details = "".join(f", {count} {name}" for name, count in others.items() if count)
     if cli.dry_run:
         noun, _, participle = summary.rpartition(" ")
-        cli.echo(f"dry run: {applied} of {len(rows)} {noun} would be {participle}{details}")
+        cli.echo(f"dry run: {applied} of {total} {noun} would be {participle}{details}")
     else:
-        cli.echo(f"{applied} of {len(rows)} {summary}{details}")
+        cli.echo(f"{applied} of {total} {summary}{details}")
     if succeeded == len(rows):
         return OK
     return PARTIAL if succeeded else REFUSED

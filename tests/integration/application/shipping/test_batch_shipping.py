@@ -52,6 +52,20 @@ def run(database):
     return run
 
 
+def test_the_summary_counts_a_parcel_in_several_boxes_once(shop, run, tmp_path):
+    place(shop, "A", "B")
+    file = tmp_path / "shipped.csv"
+    file.write_text("order,tracking\nA,T1\nA,T2\nB,T3\nB,T3\n")
+    for options, summary in [
+        (["--dry-run"], "dry run: 2 of 2 parcels would be shipped, 2 additional rows"),
+        ([], "2 of 2 parcels shipped, 2 additional rows"),
+        ([], "0 of 2 parcels shipped, 2 unchanged, 2 additional rows"),
+    ]:
+        code, output = run("--file", str(file), *options)
+        assert (code, summary in output.splitlines()) == (0, True), output
+        assert "T2 is an additional box" in output
+
+
 def test_a_shipstation_export_ships_its_parcels_but_not_its_voided_labels(shop, run, tmp_path):
     place(shop, "V-1", "V-2", "V-3")
     (tmp_path / "shipments.csv").write_text(stock_exports.SHIPSTATION)
