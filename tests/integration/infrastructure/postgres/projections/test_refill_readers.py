@@ -13,6 +13,7 @@ from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.shops import PostgresShops
 from orderwright.infrastructure.postgres.unencrypted_events import UnencryptedEvents
+from orderwright.workers.alerts.email_rendering import render_daily_summary
 from tests.kit.domain.example_order import make_shop, place
 from tests.kit.event_histories import store_events
 from tests.kit.orders import an_order
@@ -45,6 +46,17 @@ def test_a_scan_is_incomplete_until_the_refill_ends(runtime):
     assert "migrate up" in during.alerts["refill"].fix
     runtime.storage.projections().refill()
     assert scanner.scan().complete
+
+
+@pytest.mark.parametrize("refilled", ["", "attention"])
+def test_the_daily_summary_has_no_figures_until_the_refill_ends(runtime, database, refilled):
+    execute(database, f"UPDATE checkpoints SET position = refill_to WHERE model = '{refilled}'")
+    scanner = health_scanner(runtime, lambda: 0.0)
+    for _ in range(2):  # the second scan can reuse the findings of the first
+        summary, needs_attention = render_daily_summary(runtime.alerts, scanner.scan())
+        assert (needs_attention, "being refilled" in summary, "* orders:" in summary) == (True, True, False)
+    runtime.storage.projections().refill()
+    assert "* orders:" in render_daily_summary(runtime.alerts, scanner.scan())[0]
 
 
 def test_the_metrics_omit_only_the_unknown_counts(runtime):
