@@ -25,7 +25,7 @@ from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.refund_bugs import REFUND_BUGS
 
-SLOW_SEEDS = range(3, 30)
+SLOW_SEEDS = (*range(3, 30), 272)  # in the last, an automatic refund equals the goodwill and waits for a decision
 REGRESSION_SEEDS = (
     167,  # a unit that turned up unnoticed makes an advised write-off unnecessary
     192,  # an edit cannot use an authorization that the gateway has released

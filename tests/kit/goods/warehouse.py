@@ -759,6 +759,7 @@ class Warehouse:
         """Run the jobs that are due now, and check who got stock."""
         if not self.is_worker_paused:
             self.shop.work()
+            self._confirm_goodwill()
         for view in self.shop.views().values():
             if view.order_id not in self.purchases:
                 self._add_replacement(view)
@@ -774,6 +775,19 @@ class Warehouse:
         if (after := str(self.backorders)) != before:
             self.log.append(f"    {after}")
         self.require(violations)
+
+    def _confirm_goodwill(self):
+        """Answer that the goodwill was for no goods, if an automatic refund of exactly its amount waits.
+
+        Goodwill can leave too little at the gateway for a later refund. An edit's payment then covers the missing part.
+        """
+        for order_id in [purchase.order_id for purchase in self.purchases.values() if purchase.goodwill]:
+            view = self.shop.view(order_id)
+            for number, refund in view.payment.refunds.items():
+                is_same_amount = refund.automatic and refund.may_repeat == refund.amount() == GOODWILL
+                if is_same_amount and (item := f"refund-{number}") in self.shop.items(order_id):
+                    self._execute(c.DecideRefund(order_id, item=item, earlier_refunds="ignore"), may_fail=False)
+                    self.shop.work()
 
     def _execute(self, command, *, may_fail=True, **options):
         self.log.append(_describe(command))
