@@ -1,11 +1,11 @@
 """Check what emails, the customer's page and packing slips need: valid catalogs and the warehouses' addresses."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.files.file_problem import FileProblem
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.translations.catalogs import read_directory
+from orderwright.application.translations.catalogs import Catalogs, read_directory, shop_catalogs
 
 _MAX_LISTED = 10
 
@@ -44,6 +44,16 @@ def _catalogs(settings: Settings) -> Iterator[Finding]:
         yield Finding.warn("catalogs", why, fix="name each file after its language, such as it.po")
     else:
         yield Finding.ok("catalogs", ", ".join(f"{tag}: {len(texts)} text(s)" for tag, texts in languages.items()))
+        yield from _missing_texts(shop_catalogs(settings.mail_language, languages), languages)
+
+
+def _missing_texts(catalogs: Catalogs, languages: Iterable[str]) -> Iterator[Finding]:
+    """Name the texts that a catalog lacks, such as those that a new release has added."""
+    gaps = [f"{tag} lacks {_describe(keys, ', ')}" for tag in languages if (keys := catalogs.missing_keys(tag))]
+    if gaps:
+        why = f"customers get some texts in another language: {'; '.join(gaps)}"
+        fix = "copy these entries from application/translations/messages.pot, translate them, and restart Orderwright"
+        yield Finding.warn("translations", why, fix=fix)
 
 
 def _packing_slip(problems: Sequence[FileProblem]) -> Iterator[Finding]:
@@ -61,6 +71,6 @@ def _addresses(settings: Settings) -> Iterator[Finding]:
         yield Finding.warn("shop address", why, fix=f"add [ship_from.{missing[0]}] (docs/how-to/email.md)")
 
 
-def _describe(problems: Sequence[FileProblem]) -> str:
+def _describe(problems: Sequence[FileProblem | str], separator: str = "; ") -> str:
     more = [f"and {len(problems) - _MAX_LISTED} more"] if len(problems) > _MAX_LISTED else []
-    return "; ".join([*map(str, problems[:_MAX_LISTED]), *more])
+    return separator.join([*map(str, problems[:_MAX_LISTED]), *more])

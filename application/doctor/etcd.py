@@ -48,6 +48,9 @@ def check_cluster(cluster: ClusterStatus | None) -> Iterator[Finding]:
         yield Finding.warn(CHECK, why, fix=fix)
     else:
         yield Finding.ok(CHECK, f"{reachable}, {_describe(cluster)}")
+    if cluster.write_denial:
+        fix = "unless only `doctor` uses this user, give it READWRITE permission on the prefix in `etcd_prefix`"
+        yield Finding.warn("etcd user", f"the etcd user may only read: {cluster.write_denial}", fix=fix)
     yield from _inconsistencies(cluster)
     yield from _alarms(cluster)
 

@@ -171,12 +171,14 @@ class ClusterStatus:
 
     `quorum_error` is set if no quorum responded. `alarms` is None if the user may not read alarms. `refusal` is the
     reason why the cluster rejects writes, and `remedy` is set if the cause is the credentials or certificates.
+    `write_denial` is set instead if the user may only read.
     """
 
     members: Sequence[MemberStatus]
     quorum_error: str = ""
     refusal: str = ""
     remedy: str = ""
+    write_denial: str = ""
     alarms: Sequence[str] | None = ()
 
 

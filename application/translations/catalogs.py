@@ -72,6 +72,11 @@ class Catalogs:
     def has_language(self, tag: str) -> bool:
         return any(candidate in self.own or candidate in self.builtin for candidate in language_fallbacks(tag))
 
+    def missing_keys(self, tag: str) -> list[str]:
+        """Return the keys of the texts that a reader of this language gets in another one."""
+        found = [source.get(each, {}) for each in language_fallbacks(tag) for source in (self.own, self.builtin)]
+        return [key for key in self.builtin[ENGLISH] if not any(key in texts for texts in found)]
+
     def candidates(self, preferred: str) -> list[str]:
         """Return the language tags to try for a reader, best first."""
         return [*language_fallbacks(preferred), *language_fallbacks(self.language), ENGLISH]

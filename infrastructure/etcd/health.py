@@ -24,9 +24,8 @@ def check_cluster(config: EtcdConfig) -> ClusterStatus:
     """Check each member, then whether the cluster accepts writes."""
     members = [_check_member(replace(config, endpoints=(endpoint,))) for endpoint in config.endpoints]
     with closing(Etcd(config, deadline_s=QUORUM_TIMEOUT_S)) as client:
-        key = client.key("health")
         try:
-            client.transact([absent(key), present(key)], [put(key, b"")])  # the conditions never both hold
+            write_denial = _try_write(client)
         except AccessFailed as error:
             return ClusterStatus(members=members, refusal=error.cause, remedy=error.remedy)
         except Refused as error:
@@ -34,13 +33,24 @@ def check_cluster(config: EtcdConfig) -> ClusterStatus:
             return ClusterStatus(members=members, refusal=error.reason, alarms=alarms)
         except StoreUnavailable as error:
             return ClusterStatus(members=members, quorum_error=str(error))
-        return ClusterStatus(members=members, alarms=_alarms(client))
+        return ClusterStatus(members=members, write_denial=write_denial, alarms=_alarms(client))
 
 
 def min_next_epoch(client: Etcd) -> int | None:
     """Return a lower bound for future fencing tokens, or None if etcd has not stored the tokens' base value yet."""
     result = client.get(client.key("base"))
     return next((int(entry.value) + result.revision for entry in result.entries), None)
+
+
+def _try_write(client: Etcd) -> str:
+    """Return etcd's reason if the user may only read. A read then tests the quorum."""
+    key = client.key("health")
+    try:
+        client.transact([absent(key), present(key)], [put(key, b"")])  # the conditions never both hold
+    except PermissionDenied as error:
+        client.get(client.key("base"))
+        return error.cause
+    return ""
 
 
 def _check_member(config: EtcdConfig) -> MemberStatus:

@@ -22,6 +22,7 @@ WARNINGS_WITHOUT_ALERT = frozenset(
         "email design",
         "email links",
         "etcd alarms",
+        "etcd user",
         "event rights",
         "master key",
         "personal data",
@@ -29,6 +30,7 @@ WARNINGS_WITHOUT_ALERT = frozenset(
         "recommended settings",
         "shop address",
         "table access",
+        "translations",
         # A separate alerts process need not have the workers' services:
         "gateway",
         "required settings",

@@ -29,6 +29,7 @@ _OPTIONAL_READS = {
     "reviews": "reviews (an approval may not release the order)",
     payment_state.WARNINGS_PATH: "early fraud warnings (they do not stop the goods)",
     "invoice_payments": "invoices (orders from subscription Checkout Sessions are held)",
+    "balance_transactions": "the balance (the released rest of a partial capture by other code can count as a refund)",
 }
 
 

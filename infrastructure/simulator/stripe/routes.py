@@ -75,6 +75,7 @@ _GET_ROUTES: Mapping[str, Route] = {
     "payment_methods/*": _retrieve_route("payment_method"),
     "refunds": _list_route("refund", request_bodies.ListRefundsOrDisputes),
     "refunds/*": _retrieve_route("refund"),
+    "balance_transactions": _list_route("balance_transaction", request_bodies.Page),
     "balance_transactions/*": _retrieve_route("balance_transaction"),
     "events": Route(request_bodies.ListEvents, _list_events),
     "events/*": _retrieve_route("event"),

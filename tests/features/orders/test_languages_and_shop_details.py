@@ -76,7 +76,8 @@ def test_the_manual_adds_a_fourth_language_and_a_footer_with_one_file(shop, tmp_
         catalog = catalog[:start] + entry + catalog[catalog.index("\n\n", start) :]
     (tmp_path / "it.po").write_text(catalog, encoding="utf-8")
     values = DETAILS | {"customer_translations": tmp_path}
-    assert [(f.state, f.why) for f in customer_messages.examine(settings_of(values), [])] == [("ok", "it: 3 text(s)")]
+    valid, incomplete = customer_messages.examine(settings_of(values), [])
+    assert (valid.state, valid.why, incomplete.state) == ("ok", "it: 3 text(s)", "warn")
 
     email = shipping_email(shop, values, "it")
     assert email["Subject"] == "Il tuo pacco è in viaggio: ordine o1"

@@ -15,8 +15,10 @@ from unittest.mock import patch
 
 import pytest
 
+from orderwright.application.doctor.etcd import check_cluster
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.cli.exit_codes import REFUSED, exit_code
+from orderwright.infrastructure.etcd import health
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig, build_config, parse_url
 from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
@@ -290,6 +292,13 @@ USERS: list[tuple[str, dict[str, Any]]] = [
         "role/grant",
         {"name": "ours", "perm": {"permType": "READWRITE", "key": to_base64("our/"), "range_end": to_base64("our0")}},
     ),
+    (
+        "role/grant",
+        {
+            "name": "ours",
+            "perm": {"permType": "READ", "key": to_base64("readable/"), "range_end": to_base64("readable0")},
+        },
+    ),
     ("user/grant", {"user": "orderwright", "role": "ours"}),
     ("enable", {}),
 ]
@@ -301,6 +310,18 @@ def with_users(tls_cluster: EtcdCluster) -> Iterator[EtcdCluster]:
         tls_cluster.request(tls_cluster.members[0], f"/v3/auth/{path}", body)
     yield tls_cluster
     tls_cluster.wipe()
+
+
+@pytest.mark.parametrize(("prefix", "check", "state"), [("readable", "etcd user", "warn"), ("theirs", "etcd", "fail")])
+def test_doctor_fails_only_if_the_user_cannot_read(with_users: EtcdCluster, prefix, check, state) -> None:
+    assert with_users.certificates is not None
+    cert, key = with_users.certificates.nameless_client()
+    login = {"cert": cert, "key": key, "user": "orderwright", "password": "hunter2"}
+    status = health.check_cluster(build_config(with_users.url, ca=with_users.ca, prefix=prefix, **login))
+    findings = {finding.check: finding for finding in check_cluster(status)}
+    finding = findings.pop(check)
+    assert (finding.state, "READWRITE" in finding.fix) == (state, True)
+    assert "fail" not in {other.state for other in findings.values()}
 
 
 def test_authentication_requires_a_password_and_a_certificate_without_common_name(with_users: EtcdCluster) -> None:

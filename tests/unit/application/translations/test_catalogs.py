@@ -14,6 +14,8 @@ from orderwright.application.doctor import customer_messages
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.translations.catalogs import Catalogs, builtin_texts, load_catalogs
 from orderwright.application.translations.po_file import read_translations
+from orderwright.workers.alerts.scanner import select_alerts
+from tests.kit.paths import ROOT
 
 BUILTIN = files("orderwright.application.translations")
 ENGLISH = builtin_texts()["en"]
@@ -138,3 +140,13 @@ def test_any_file_gives_problems_or_texts_that_can_be_shown(lines):
     texts, _ = read_translations("\n".join(lines), file="it.po", locale=Locale("it"), english=ENGLISH)
     t = Catalogs(own={"it": texts}).translator("it")
     assert all(isinstance(t(key, order="1", count=count), str) for key in texts for count in (0, 1, 2))
+
+
+def test_doctor_names_the_texts_that_no_catalog_of_a_language_has(tmp_path):
+    entries = (ROOT / "application/translations/de.po").read_text(encoding="utf-8").split("\n\n")
+    older = [entry for entry in entries if '"email_nothing_to_pay"' not in entry]
+    for name, catalog in {"nl": older, "sv": entries, "sv-FI": [], "de": [], "fr": [], "en-GB": []}.items():
+        (tmp_path / f"{name}.po").write_text("\n\n".join(catalog), encoding="utf-8")
+    _, finding = customer_messages.examine(Settings(customer_translations=tmp_path), [])
+    assert (finding.state, finding.why.partition(": ")[2]) == ("warn", "nl lacks email_nothing_to_pay")
+    assert select_alerts([finding]) == {}

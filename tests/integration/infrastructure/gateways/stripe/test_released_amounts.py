@@ -60,6 +60,14 @@ def test_a_key_without_the_balance_permission_omits_only_what_cannot_be_a_refund
     assert totals_for_reconciliation(account.gateway("rk_test_restricted"), payment) == {refunded}
 
 
+def test_a_key_without_the_balance_permission_passes_the_check_with_a_warning(account):
+    gateway = account.gateway("rk_test_restricted")
+    capture(account, account.paid(1000), 700)
+    assert gateway.check_permissions() == ""
+    account.behave(denied=["balance_read"])
+    assert "cannot read the balance" in gateway.check_permissions()
+
+
 def test_the_workers_own_partial_capture_holds_nothing_and_can_be_refunded(shop, account):
     payment = shop.submit(shop.paid(TOTAL + 500))
     shop.ship()

@@ -23,6 +23,7 @@ from orderwright.infrastructure.simulator.stripe.request_handler import decode
 from tests.kit.stripe_builders import authorization, void
 
 REQUESTS = {
+    "GET balance_transactions": params.BalanceTransactionListParams,
     "GET balance_transactions/*": params.BalanceTransactionRetrieveParams,
     "GET charges": params.ChargeListParams,
     "GET checkout/sessions": params.checkout.SessionListParams,
