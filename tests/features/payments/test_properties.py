@@ -158,7 +158,7 @@ BUGS = {
     "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (4, "balance", webhook_events, "list_events", returns(())),
     "unused payments are not voided": (33, "authorization", sync, "_unused_payments", returns(())),
-    "shortfalls are not listed": (1, "unlisted", order_problems, "order_items", hides("shortfall")),
+    "shortfalls are not listed": (4, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (25, "fraud", fraud_alerts, "hold_changes", returns(())),
     "captures ignore reviews": (1534, "fraud", scheduling, "capture_awaits_review", returns(False)),
     "a resolved dispute counts twice": (300, "overstated", payment_state, "_resolving_refund", returns("")),
