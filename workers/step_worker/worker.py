@@ -114,6 +114,7 @@ class StepWorker:
             wakeups=wakeups or WakeUpSource(),
             prepare=prepare,
             concurrency=self.calls.concurrency,
+            latency_s=self.calls.latency_s,
             has_backlog=self.calls.has_backlog,
             interrupt_calls=self.calls.interrupt,
             running_calls=running_calls,
