@@ -8,8 +8,8 @@ The ratios compare a large store with an empty one, a backorder with a new order
 The others come from short runs of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`. Those of `checkout`
 are the longest, and have two rounds. They store label files, and a further case without them gives their cost.
 
-Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts, and the provider requests of
-`benchmarks.waiting`, do not depend on the speed of the machine.
+Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts, the provider requests of
+`benchmarks.waiting` and the work per order of `benchmarks.counts` do not depend on the speed of the machine.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from dataclasses import dataclass
 
 import psycopg
 
-from benchmarks import checkout, growth, idle, waiting
+from benchmarks import checkout, counts, growth, idle, waiting
 from benchmarks.backorders import measure_backorders
 from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
@@ -138,6 +138,11 @@ def waiting_counts() -> list[Ratio]:
     ]
 
 
+def order_counts() -> list[Ratio]:
+    measured = counts.measure()
+    return [Ratio(name=name, value=measured[name], bound=bound) for name, bound in counts.BOUNDS.items()]
+
+
 def _cost(results: list[Figures]) -> float:
     return min(result.worker_us + result.postgres_us for result in results)
 
@@ -150,9 +155,10 @@ def main() -> None:
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
     with ThreadPoolExecutor(1) as background, ExitStack() as stack:
-        counts = background.submit(idle_counts, idle.Installation(stack, orders=0))
-        results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *counts.result()]
+        idle_results = background.submit(idle_counts, idle.Installation(stack, orders=0))
+        results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *idle_results.result()]
     results += waiting_counts()
+    results += order_counts()
     for ratio in results:
         status = "ok" if ratio.value <= ratio.bound else "TOO HIGH"
         sys.stdout.write(f"{ratio.name:66}{ratio.value:>7.2f}  at most {ratio.bound:>4}  {status}\n")
