@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.ports.store import StockStore, Transaction
+from orderwright.application.ports.store import RecordedEvent, StockStore, Transaction
 from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import Ledger
 
@@ -69,16 +69,25 @@ class StockCache:
 
         Afterwards, the caller must either mark the streams as committed or evict them.
         """
-        versions = {stream: self._ledgers[stream].version for stream in streams}
-        for recorded in transaction.lock([*streams, *extra_locks], versions):
-            self._ledgers[recorded.stream].apply(recorded.event)
+        self.lock(transaction, streams, extra_locks)
         return self.book(streams)
+
+    def lock(
+        self, transaction: Transaction, streams: Collection[str], extra_locks: Iterable[str]
+    ) -> Sequence[RecordedEvent]:
+        """Lock and refresh the streams as `locked_book` does, and return the events that the cache had missed."""
+        versions = {stream: self._ledgers[stream].version for stream in streams}
+        missed = transaction.lock([*streams, *extra_locks], versions)
+        for recorded in missed:
+            self._ledgers[recorded.stream].apply(recorded.event)
+        return missed
 
     def mark_committed(self, streams: Iterable[str]) -> None:
         """Mark the changes to these streams as committed, and evict old entries if the cache is full."""
         now = self._clock()
         for stream in streams:
-            if ledger := self._ledgers.get(stream):
+            ledger = self._ledgers.get(stream)
+            if ledger is not None:  # a ledger without open orders is falsy
                 self._track_growth(stream, ledger, ledger.settle())
                 self._ledgers.move_to_end(stream)
                 self._refreshed_at[stream] = now

@@ -141,8 +141,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
         Edit(
             "application/engine/stock_cache.py",
-            "versions):\n            self._ledgers[recorded.stream].apply(recorded.event)",
-            "versions):\n            self._ledgers[recorded.stream].version += 1",
+            "missed:\n            self._ledgers[recorded.stream].apply(recorded.event)",
+            "missed:\n            self._ledgers[recorded.stream].version += 1",
         ),
     ),
     _mutant(
