@@ -21,6 +21,7 @@ from statistics import median
 import psycopg
 
 from benchmarks import flow
+from benchmarks.flow import _accept_all, _order_id, _stock_up, _wait_until_closed
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
@@ -41,15 +42,15 @@ def measure(case: flow.Case, bestseller_share: float) -> dict[str, float]:
         dsn = stack.enter_context(flow.fresh_database())
         runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        flow._stock_up(runtime.storage.store())
-        flow._accept_all(runtime.storage.store(), numbers)
+        _stock_up(runtime.storage.store())
+        _accept_all(runtime.storage.store(), numbers)
         monitor.execute(flow.POSTPONE_RUNS)
         workers = [stack.enter_context(_worker(dsn, case)) for _ in range(case.workers)]
         meter = CpuMeter({"all": [postmaster_of(dsn), *(worker.pid for worker in workers)]})
         started = time.monotonic()
         monitor.execute(flow.RELEASE_RUNS)
-        runtime.messaging.wake_ups().send(("risk", flow._order_id(number)) for number in numbers)
-        flow._wait_until_closed(dsn, case.orders)
+        runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in numbers)
+        _wait_until_closed(dsn, case.orders)
         elapsed_s = time.monotonic() - started
         total_s = meter.used()["all"]
         worker_s, postgres_s, transactions = map(sum, zip(*map(_stop, workers), strict=True))
