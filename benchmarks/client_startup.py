@@ -1,25 +1,34 @@
-"""Compare the CPU time from interpreter start to the first `Client.submit` with that of another commit.
+"""Compare the startup cost of the client and of two commands with that of another commit.
+
+The CPU time runs from interpreter start until `worker` has registered, until the first `Client.submit` returns, or
+until `orders show` exits. The worker's peak memory covers the same period.
 
 Each commit has its own database and API server, whose CPU time does not count. The commits take turns, in new
 processes with the same dependencies. An uncounted first round fills the bytecode cache.
 """
 
 import argparse
+import json
 import os
+import resource
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
 
+from benchmarks.resource_usage import cpu_seconds, peak_mb
 from benchmarks.submission import code_of, order_lines
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.servers.simulator import Simulator
 
 ROOT = Path(__file__).parents[1]
+CLI = [sys.executable, "-m", "orderwright"]
 PROGRAM = """
 import json, sys, time
 from orderwright import Client
@@ -32,18 +41,52 @@ assert type(outcome).__name__ == "Accepted", outcome
 """
 
 
+Figures = dict[str, float]
+
+
+@dataclass(frozen=True)
+class Installation:
+    """One commit's running installation. `targets` has the client's URL and token for each transport."""
+
+    folder: Path
+    environment: dict[str, str]
+    targets: dict[str, tuple[str, str]]
+
+    def start_worker(self) -> Figures:
+        command = [*CLI, "worker"]
+        with subprocess.Popen(command, env=self.environment, cwd=self.folder, stderr=subprocess.PIPE) as worker:
+            try:
+                assert any(b'"registered"' in line for line in worker.stderr or ()), "the worker did not start"
+                return {"worker, CPU s": cpu_seconds(worker.pid), "worker, peak MB": peak_mb(worker.pid)}
+            finally:
+                worker.terminate()
+                worker.communicate()
+
+    def submit(self, transport: str, order: str) -> Figures:
+        output = self._run([sys.executable, "-c", PROGRAM, order, *self.targets[transport]])
+        return {f"{transport} client, CPU s": float(output)}
+
+    def show(self, order_id: str) -> Figures:
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        self._run([*CLI, "orders", "show", order_id])
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return {"orders show, CPU s": after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime}
+
+    def _run(self, command: list[str]) -> bytes:
+        return subprocess.check_output(command, env=self.environment, cwd=self.folder)
+
+
 @contextmanager
-def installation(checkout: Path) -> Iterator[Callable[[str, str], float]]:
-    """Start a checkout's database and API. Yield a function that measures one order over one transport."""
+def installation(checkout: Path) -> Iterator[Installation]:
+    """Start a checkout's database and API, and a simulator."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
         dsn = stack.enter_context(EmbeddedPostgres(folder / "db")).dsn
         environment = {"PATH": os.environ["PATH"], "DATABASE_URL": dsn, **code_of(checkout)}
         run = partial(subprocess.check_output, env=environment, cwd=folder, text=True)
-        cli = [sys.executable, "-m", "orderwright"]
-        run([*cli, "migrate", "up"], stderr=subprocess.PIPE)
-        token = run([*cli, "tokens", "create", "benchmark", "--scope", "submit"], stderr=subprocess.PIPE).strip()
-        command = [*cli, "web", "--serve", "api", "--port", "0", "--port-file", "port"]
+        run([*CLI, "migrate", "up"], stderr=subprocess.PIPE)
+        token = run([*CLI, "tokens", "create", "benchmark", "--scope", "submit"], stderr=subprocess.PIPE).strip()
+        command = [*CLI, "web", "--serve", "api", "--port", "0", "--port-file", "port"]
         quiet = environment | {"ORDERWRIGHT_LOG_LEVEL": "error"}
         api = stack.enter_context(subprocess.Popen(command, env=quiet, cwd=folder, stdout=subprocess.DEVNULL))
         stack.callback(api.terminate)
@@ -51,30 +94,39 @@ def installation(checkout: Path) -> Iterator[Callable[[str, str], float]]:
             assert api.poll() is None, "the API did not start"
             time.sleep(0.1)
         targets = {"HTTP": (f"http://127.0.0.1:{int((folder / 'port').read_text())}", token), "database": (dsn, "")}
-        yield lambda transport, order: float(run([sys.executable, "-c", PROGRAM, order, *targets[transport]]))
+        (folder / "simulator").mkdir()
+        simulator = Simulator(folder / "simulator")
+        stack.callback(simulator.stop)
+        yield Installation(folder, environment | {"ORDERWRIGHT_GATEWAY_URL": simulator.url}, targets)
+
+
+def compare(current: Installation, baseline: Installation, rounds: list[Callable[[Installation], Figures]]) -> None:
+    """Run each round on both installations, and print the medians of all rounds but the first."""
+    results = [(measure(current), measure(baseline)) for measure in rounds][1:]
+    for name in results[0][0]:
+        rows = [(new[name], old[name], new[name] / old[name]) for new, old in results]
+        current_value, baseline_value, ratio = map(median, zip(*rows, strict=True))
+        each = " ".join(f"{row[-1]:.2f}" for row in rows)
+        print(f"{name:24}{current_value:>10.2f}{baseline_value:>10.2f}{ratio:>8.2f}  ({each})")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.client_startup", description=__doc__)
     parser.add_argument("commit", help="the commit to compare with")
-    parser.add_argument("--rounds", type=int, default=9)
+    parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
-    orders = order_lines(2 * (options.rounds + 1))
+    rounds = options.rounds + 1
+    orders = list(order_lines(2 * rounds))
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as checkout:
         archive = subprocess.check_output(["git", "archive", options.commit], cwd=ROOT)
         subprocess.run(["tar", "--extract", "--directory", checkout], input=archive, check=True)
         with installation(ROOT) as current, installation(Path(checkout)) as baseline:
-            print(f"{'median CPU seconds':20}{'current':>10}{'baseline':>10}{'ratio':>8}")
-            for transport in ("HTTP", "database"):
-                rounds = []
-                for _ in range(options.rounds + 1):
-                    order = next(orders)
-                    current_s = current(transport, order)
-                    baseline_s = baseline(transport, order)
-                    rounds.append((current_s, baseline_s, current_s / baseline_s))
-                current_s, baseline_s, ratio = map(median, zip(*rounds[1:], strict=True))
-                each = " ".join(f"{figures[-1]:.2f}" for figures in rounds[1:])
-                print(f"{transport:20}{current_s:>10.2f}{baseline_s:>10.2f}{ratio:>8.2f}  ({each})")
+            print(f"{'median':24}{'current':>10}{'baseline':>10}{'ratio':>8}")
+            run = partial(compare, current, baseline)
+            run([Installation.start_worker] * rounds)  # first, while there are no orders to process
+            run([partial(Installation.submit, transport="HTTP", order=order) for order in orders[:rounds]])
+            run([partial(Installation.submit, transport="database", order=order) for order in orders[rounds:]])
+            run([partial(Installation.show, order_id=json.loads(orders[0])["order_id"])] * rounds)
 
 
 if __name__ == "__main__":

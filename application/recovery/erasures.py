@@ -5,11 +5,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Protocol
 
 from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.domain.errors import OrderwrightError
 
 if TYPE_CHECKING:
+    from orderwright.application.dead_letters.decisions import Operator
     from orderwright.application.privacy.erasure_log import ErasureLog
     from orderwright.application.privacy.restored_after_erasure import RepeatedErasures
 
@@ -28,11 +28,13 @@ class Restores(Protocol):
 def start_repeating_erasures(
     restores: Restores,
     erasure_log: Callable[[], "ErasureLog"],
-    repeat_erasures: Callable[[Operator], "RepeatedErasures"],
+    repeat_erasures: Callable[["Operator"], "RepeatedErasures"],
 ) -> None:
     """Repeat the erasures in a background thread, if a restore or failover that nobody has handled may have undone one."""
 
     def repeat(since: datetime, at: datetime) -> None:
+        from orderwright.application.dead_letters.decisions import Operator  # loads the operators' commands
+
         try:
             if any(since <= entry.at <= at for entry in erasure_log().entries()):
                 result = repeat_erasures(Operator(by="recovery", reason="database restored"))

@@ -9,8 +9,10 @@ Non-ASCII digits are also recognized.
 import re
 import unicodedata
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
-from orderwright.application.submission.schema import OrderSubmission
+if TYPE_CHECKING:  # a worker needs this module, but not the schema
+    from orderwright.application.submission.schema import OrderSubmission
 
 FieldPath = tuple[str | int, ...]
 
@@ -54,7 +56,7 @@ _HEX_ID = re.compile(r"(?<![0-9a-z])(?=[0-9]*[a-f])[0-9a-f]{24,}(?![0-9a-z])", r
 _IBAN = re.compile(r"\b[A-Z]{2}\d\d(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b")
 
 
-def find_card(order: OrderSubmission) -> FieldPath | None:
+def find_card(order: "OrderSubmission") -> FieldPath | None:
     """Return the path of the first field with card data, or None. IDs are exempt, but a customer ID only if plain."""
     texts = dict(_free_text(order))
     if not _may_contain_card(_FIELD_SEPARATOR.join(texts.values())):
@@ -81,7 +83,7 @@ def mask_digits(body: bytes) -> bytes:
     return "".join(["*" if char.isnumeric() else char for char in text]).encode()
 
 
-def _free_text(order: OrderSubmission) -> Iterator[tuple[FieldPath, str]]:
+def _free_text(order: "OrderSubmission") -> Iterator[tuple[FieldPath, str]]:
     """Yield the free-text fields and the payment token, where a shop may have put a card number by mistake."""
     if order.payment:
         yield ("payment", "token"), order.payment.token
@@ -98,7 +100,7 @@ def _free_text(order: OrderSubmission) -> Iterator[tuple[FieldPath, str]]:
         yield from _optional_free_text(order)
 
 
-def _optional_free_text(order: OrderSubmission) -> Iterator[tuple[FieldPath, str]]:
+def _optional_free_text(order: "OrderSubmission") -> Iterator[tuple[FieldPath, str]]:
     """Yield rarely used text fields. Kept separate so that orders without them skip this work."""
     yield from [((name,), text) for name in _ORDER_TEXT_FIELDS if (text := getattr(order, name))]
     if order.bill_to:

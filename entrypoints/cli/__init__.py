@@ -3,7 +3,8 @@
 Data goes to standard output and messages go to standard error. Exit codes: 0 success, 1 failure, 2 usage error, 3
 rejected (missing precondition or confirmation), 4 partial success, 5 dependency unreachable, 130 interrupted.
 
-Commands import their dependencies lazily, to keep `--help` and shell completion fast.
+A process imports only the modules of its own command. Commands import their dependencies lazily, to keep `--help` and
+shell completion fast.
 """
 
 import gc
@@ -12,22 +13,77 @@ import signal
 import sys
 from importlib import import_module
 
-READ_COMMANDS = {
-    "attention list": "needs_attention",
-    "audit export": "audit",
-    "dlq list": "dlq_inspection",
-    "dlq show": "dlq_inspection",
-    "events": "events",
-    "jobs list": "jobs",
-    "orders list": "orders",
-    "orders show": "orders",
-    "orders timeline": "orders",
-    "parcels list": "parcels",
-    "report": "report",
-    "returns list": "returns",
-    "stock show": "stock",
+from orderwright.entrypoints.optional_imports import import_without
+
+COMMAND_MODULES = {
+    "alerts": ["background_processes"],
+    "attention": ["needs_attention"],
+    "audit": ["audit"],
+    "breakers": ["breakers"],
+    "broker": ["broker"],
+    "bundles": ["bundles"],
+    "config": ["config_and_schemas"],
+    "customers": ["customer_privacy"],
+    "demo": ["demo"],
+    "dev": ["dev"],
+    "dlq": ["dlq_inspection", "dlq_actions"],
+    "dlq-consumer": ["background_processes"],
+    "doctor": ["doctor"],
+    "events": ["events"],
+    "health": ["health"],
+    "init": ["init"],
+    "intake": ["background_processes"],
+    "jobs": ["jobs"],
+    "leases": ["leases"],
+    "migrate": ["migrate"],
+    "orders": ["orders", "order_actions"],
+    "parcels": ["parcels", "overdue_parcels", "parcel_claims", "parcel_printing"],
+    "payments": ["payments"],
+    "projections": ["projections"],
+    "projector": ["background_processes"],
+    "reconcile": ["reconcile"],
+    "recover": ["recover"],
+    "relay": ["background_processes"],
+    "replay": ["projections"],
+    "report": ["report"],
+    "returns": ["returns"],
+    "rules": ["rules"],
+    "run": ["run"],
+    "schemas": ["config_and_schemas"],
+    "services": ["external_service_conformance"],
+    "settings": ["settings_commands"],
+    "shop-sync": ["shops"],
+    "shops": ["shops"],
+    "simulator": ["simulator"],
+    "steps": ["custom_steps"],
+    "stock": ["stock", "incoming_stock", "stock_count"],
+    "submit": ["submit"],
+    "subscriptions": ["event_subscriptions"],
+    "tokens": ["api_tokens"],
+    "users": ["dashboard_users"],
+    "web": ["web"],
+    "webhook-sender": ["outgoing_webhooks"],
+    "webhooks": ["outgoing_webhooks"],
+    "worker": ["background_processes"],
 }
-"""The everyday commands that only read, and their modules. Most of their time is spent on starting."""
+"""The modules that register each command or group when they are imported, in the order of the group's help."""
+
+READ_COMMANDS = (
+    "attention list",
+    "audit export",
+    "dlq list",
+    "dlq show",
+    "events",
+    "jobs list",
+    "orders list",
+    "orders show",
+    "orders timeline",
+    "parcels list",
+    "report",
+    "returns list",
+    "stock show",
+)
+"""The everyday commands that only read. Each needs only the first module of its group."""
 
 
 def main() -> None:
@@ -42,33 +98,29 @@ def main() -> None:
     signal.signal(signal.SIGTERM, _terminate)
     gc.set_threshold(20_000)  # imports create many objects, but almost no garbage
     try:
-        if module := READ_COMMANDS.get(" ".join(sys.argv[1:3])) or READ_COMMANDS.get(" ".join(sys.argv[1:2])):
-            _load_read_command(module)
-        else:
-            import_module(f"{__name__}.registry")
+        _load_command(sys.argv[1:])
         _run_command()
     except KeyboardInterrupt:
         sys.exit(130)
 
 
-def _load_read_command(module: str) -> None:
-    """Load a command without the others, and without the optional parts of libraries that a running step could need."""
-    if not {"-h", "--help"} & {*sys.argv}:
-        _import_without("structlog", optional="rich")  # for a traceback format that our logs do not use
+def _load_command(arguments: list[str]) -> None:
+    """Import the named command. Without a current name, import all, for help, completion, suggestions and aliases."""
+    name = arguments[0] if arguments else ""
+    modules = COMMAND_MODULES.get(name, ["registry"])
+    if name in READ_COMMANDS or " ".join(arguments[:2]) in READ_COMMANDS:
+        gc.set_threshold(500_000)  # most read commands exit before the first collection
+        _skip_optional_features(arguments)
+        modules = modules[:1]
+    for module in modules:
+        import_module(f"{__name__}.{module}")
+
+
+def _skip_optional_features(arguments: list[str]) -> None:
+    """Leave out the optional parts of libraries. Other commands keep them, because the shop's code may use them."""
+    if not {"-h", "--help"} & {*arguments}:
+        import_without("structlog", optional=["rich"])  # for a traceback format that our logs do not use
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
-    import_module(f"{__name__}.{module}")
-
-
-def _import_without(module: str, *, optional: str) -> None:
-    """Import a module as if its optional dependency were not installed. Other modules can still import that later."""
-    if optional in sys.modules:
-        import_module(module)
-        return
-    sys.modules[optional] = None  # type: ignore[assignment]  # makes the import raise ImportError
-    try:
-        import_module(module)
-    finally:
-        del sys.modules[optional]
 
 
 def _run_command() -> None:

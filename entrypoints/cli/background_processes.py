@@ -78,7 +78,7 @@ def serve(
     return FAILED if finished is False else 0
 
 
-@command(app, "worker", options=PROCESS_OPTIONS, settings=WORKER_OPTIONS)
+@command(app, "worker", options=PROCESS_OPTIONS, settings=WORKER_OPTIONS, example="worker --steps capture,label")
 def worker(
     cli: Cli,
     steps: Annotated[

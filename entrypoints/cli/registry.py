@@ -1,54 +1,8 @@
 """Import all command modules and assign each command to a section of `--help`."""
 
-from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
-    api_tokens,
-    audit,
-    background_processes,
-    breakers,
-    broker,
-    bundles,
-    config_and_schemas,
-    custom_steps,
-    customer_privacy,
-    dashboard_users,
-    demo,
-    dev,
-    dlq_actions,
-    dlq_inspection,
-    doctor,
-    event_subscriptions,
-    events,
-    external_service_conformance,
-    health,
-    incoming_stock,
-    init,
-    jobs,
-    leases,
-    migrate,
-    needs_attention,
-    order_actions,
-    orders,
-    outgoing_webhooks,
-    overdue_parcels,
-    parcel_claims,
-    parcel_printing,
-    parcels,
-    payments,
-    projections,
-    reconcile,
-    recover,
-    report,
-    returns,
-    rules,
-    run,
-    settings_commands,
-    shops,
-    simulator,
-    stock,
-    stock_count,
-    submit,
-    web,
-)
+from importlib import import_module
+
+from orderwright.entrypoints.cli import COMMAND_MODULES
 from orderwright.entrypoints.cli.app import Context, Group, app
 
 __all__ = ["app"]
@@ -120,6 +74,10 @@ class _Root(Group):
         """Follow the order of `PANELS`. By default, Typer lists all plain commands before the groups."""
         return sorted(super().list_commands(ctx), key=list(_PANEL_OF).index)
 
+
+for _modules in COMMAND_MODULES.values():
+    for _module in _modules:
+        import_module(f"orderwright.entrypoints.cli.{_module}")
 
 app.info.cls = _Root
 for _command in app.registered_commands:

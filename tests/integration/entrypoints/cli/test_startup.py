@@ -1,6 +1,7 @@
 """Commands start quickly, because they import, build and connect to only what they use."""
 
 import os
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -11,11 +12,12 @@ import typer
 from psycopg.conninfo import conninfo_to_dict
 from typer.testing import CliRunner
 
-from orderwright.entrypoints.cli import READ_COMMANDS
+from orderwright.entrypoints.cli import COMMAND_MODULES, READ_COMMANDS
 from orderwright.entrypoints.cli.app import app_for
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres import migrate
 from tests.kit.cli_command import COMMAND
+from tests.kit.waiting import await_that
 
 UNUSED = (
     "kombu",
@@ -24,12 +26,47 @@ UNUSED = (
     "rich.console",
     "urllib3",
     "werkzeug",
+    "orderwright.application.api.models",
     "orderwright.application.commands",
     "orderwright.application.submission",
+    "orderwright.entrypoints.cli.order_actions",
     "orderwright.entrypoints.cli.registry",
     "orderwright.infrastructure.embedded",
     "orderwright.infrastructure.postgres.projections",
 )
+UNUSED_BY_WORKER = (
+    "sqlalchemy",
+    "werkzeug",
+    "orderwright.application.commands",
+    "orderwright.application.dead_letters",
+    "orderwright.application.intake",
+    "orderwright.application.submission.schema",
+    "orderwright.entrypoints.web",
+    "orderwright.workers.dead_letter_consumer",
+    "orderwright.workers.projector",
+    "orderwright.workers.relay",
+)
+
+
+def test_a_worker_imports_no_other_command_and_nothing_while_it_processes_an_order(shop, database, simulator, tmp_path):
+    shop.receive()
+    shop.place("A")
+    log = tmp_path / "worker.log"
+    environment = os.environ | {"DATABASE_URL": database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
+    (tmp_path / "orderwright.toml").write_text('warehouses = [{id = "north"}]')
+    command = [sys.executable, "-v", "-m", "orderwright", "worker", "--log-level", "info"]
+    with log.open("w") as stream, subprocess.Popen(command, env=environment, cwd=tmp_path, stderr=stream) as worker:
+        try:
+            await_that(lambda: "LabelPurchased" in shop.event_types("A"), lambda: shop.event_types("A"), within_s=60)
+        finally:
+            worker.kill()
+
+    parts = log.read_text().split('"registered"', 1)
+    at_startup, later = (set(re.findall(r"import '([\w.]+)'", part)) for part in parts)
+    commands = {f"orderwright.entrypoints.cli.{name}" for names in COMMAND_MODULES.values() for name in names}
+    assert at_startup & commands == {"orderwright.entrypoints.cli.background_processes"}
+    assert at_startup & set(UNUSED_BY_WORKER) == set()
+    assert {name for name in later if name.partition(".")[0] not in sys.stdlib_module_names} == set()
 
 
 def test_orders_show_imports_nothing_that_only_other_commands_need(shop, database):
@@ -68,12 +105,36 @@ finally:
     assert disabled == "False"
 
 
-@pytest.mark.parametrize(("name", "module"), READ_COMMANDS.items())
-def test_each_read_command_names_the_module_that_defines_it(name, module):
+def defining_module(command):
+    return command.callback.__module__.removeprefix("orderwright.entrypoints.cli.")
+
+
+def test_each_command_lists_the_modules_that_define_it():
+    defined = {
+        name: set(map(defining_module, getattr(command, "commands", {name: command}).values()))
+        for name, command in COMMAND.commands.items()
+    }
+    assert {name: set(modules) for name, modules in COMMAND_MODULES.items()} == defined
+
+
+@pytest.mark.parametrize("name", READ_COMMANDS)
+def test_each_read_command_is_in_the_first_module_of_its_group(name):
+    words = name.split()
     command = COMMAND
-    for word in name.split():
+    for word in words:
         command = command.commands[word]
-    assert command.callback.__module__ == f"orderwright.entrypoints.cli.{module}"
+    assert defining_module(command) == COMMAND_MODULES[words[0]][0]
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [("keeper --help", "dead-letter"), ("parcels --help", "record-overdue"), ("orders refund", "payments refund")],
+)
+def test_a_new_process_finds_former_names_whole_groups_and_hints(line, expected):
+    command = [sys.executable, "-m", "orderwright", *line.split()]
+    environment = os.environ | {"COLUMNS": "200", "TERM": "dumb"}
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    assert expected in result.stdout + result.stderr
 
 
 @pytest.mark.parametrize("name", ["orders", "worker"])

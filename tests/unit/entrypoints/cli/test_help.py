@@ -71,7 +71,7 @@ TOP_LEVEL_COMMANDS = {
     *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
 }
 COMMON_COMMANDS = (
-    *("dev", "submit", "replay", "init", "doctor", "report", "users add", "tokens create", "dlq retry"),
+    *("dev", "submit", "replay", "init", "worker", "doctor", "report", "users add", "tokens create", "dlq retry"),
     *("orders list", "orders show", "orders timeline", "orders cancel", "orders change", "orders edit"),
     *("stock receive", "stock show", "parcels shipped", "payments refund", "returns create"),
 )
