@@ -6,8 +6,10 @@ meanwhile form the next batch, which the first of them runs. Every batch therefo
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass, field
-from threading import Event, Lock
+from queue import Empty, SimpleQueue
+from threading import Lock
 from typing import Generic, TypeVar
 
 from orderwright.domain.errors import Transient
@@ -27,7 +29,7 @@ class _RunAlone(Exception):
 class _Call(Generic[T, R]):
     item: T
     is_taken: bool = False
-    woken: Event = field(default_factory=Event)
+    woken: SimpleQueue[None] = field(default_factory=SimpleQueue)  # much cheaper than an `Event`
     result: Future[R] = field(default_factory=Future)
 
 
@@ -50,7 +52,8 @@ class CallBatcher(Generic[T, R]):
             self._waiting.append(call)
             is_busy = self._running > 0
         if is_busy:
-            call.woken.wait(MAX_WAIT_S)
+            with suppress(Empty):
+                call.woken.get(timeout=MAX_WAIT_S)
         if batch := self._take(call):
             self._run_batch(batch)
         try:
@@ -86,4 +89,4 @@ class CallBatcher(Generic[T, R]):
                 if not call.result.done():
                     call.result.set_exception(_RunAlone())
             for call in (*successor, *batch):
-                call.woken.set()
+                call.woken.put(None)

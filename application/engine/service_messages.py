@@ -22,6 +22,8 @@ def separate_message(response: outside.Answer | Exception) -> tuple[outside.Answ
     """Return the response with `PLACEHOLDER` in place of free text, and that text as one printable line."""
     texts: list[str] = []
     rest = _clean_error(response, texts) if isinstance(response, Exception) else _clean_answer(response, texts)
+    if not texts:
+        return rest, ""
     message = "; ".join(filter(None, texts))[:MAX_LENGTH]
     return rest, "".join(char if char.isprintable() else " " for char in message)
 

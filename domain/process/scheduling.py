@@ -87,7 +87,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     jobs = frozenset(
         (
             *_payment_jobs(view, policy),
-            *_failed_refund_jobs(view),
+            *(_failed_refund_jobs(view) if view.payment.refunds else ()),
             *(_unsettled_surcharge_jobs(view) if view.payment.surcharges else ()),
             *_order_jobs(view, policy),
             *_parcel_jobs(view),
@@ -486,7 +486,10 @@ def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a job for each customer email that is still to be sent."""
     process = view.process
-    emails = {encode(email): email for email in applicable_emails(view)}
+    applicable = applicable_emails(view)
+    if not applicable:
+        return
+    emails = {encode(email): email for email in applicable}
     unsent = [key for key in emails if key not in process.done and key not in process.failed]
     for key in unsent:
         email = emails[key]

@@ -87,7 +87,11 @@ class EnvelopeKeyStore:
 
     def key(self, owner: str) -> PersonKey | None:
         """Return the owner's key, or None if it was destroyed."""
-        return self.fetch([owner])[owner]
+        cache = self._current_cache()
+        if owner not in cache.keys:
+            return self.fetch([owner])[owner]
+        cache.used_at[owner] = monotonic()
+        return cache.keys[owner]
 
     def is_usable(self, owner: str) -> bool:
         """Return whether the key is neither destroyed nor withdrawn for an erasure. Plain text needs no key."""
