@@ -14,7 +14,8 @@ The default cases give the throughput table of docs/reference/benchmarks.md:
 
 - `rabbitmq-file`, `rabbitmq-8`: the cases `file` and `8` on RabbitMQ instead of PGMQ.
 - `backlog`: a file with ten times as many orders.
-- `paced`, `run-paced`: 30 orders per second, for the CPU time per order and the time from acceptance to handover.
+- `paced`, `run-paced`: 30 orders per second, for the CPU time per order and the time from acceptance to the label.
+- `lone`: five orders per second, so that each is alone in the pipeline.
 - `flash`: 64 clients order one unit each of a SKU that has a tenth as many. An order counts when it is closed or
   backordered. Its baseline `flash-stocked` has enough units.
 - `overload`: 1,000 clients, which is more than the API admits. Those that get a 503 retry after `Retry-After`.
@@ -47,12 +48,13 @@ from benchmarks.result_tables import median_and_range, ratios
 from tests.kit.waiting import await_that
 
 PACED_PER_S = 30
+LONE_PER_S = 5
 FLASH_SKU = "FLASH"
 WEB = ("web", "--serve", "api", "--port", "0", "--port-file", "web.port")
-HANDOVER_MS = """
+LABEL_MS = """
     SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM h.recorded_at - p.recorded_at)::float * 1000)
     FROM events p
-    JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'HandedOver'
+    JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'LabelPurchased'
     WHERE p.type = 'OrderPlaced'"""
 DEFAULT_CASES = ("file-no-labels", "file", "run-file", "1", "run-1", "8", "run-8", "64-no-labels", "64", "run-64")
 BASELINES = {
@@ -87,7 +89,7 @@ class Figures:
 
     result: Result
     response_ms: dict[int, list[float]]
-    handover_ms: float
+    label_ms: float
 
 
 def cases(orders: int) -> dict[str, Case]:
@@ -106,6 +108,7 @@ def cases(orders: int) -> dict[str, Case]:
         **separate,
         **{f"run-{name}": _with(case, processes=ONE_PROCESS) for name, case in separate.items()},
         **{f"rabbitmq-{name}": _with(separate[name], rabbitmq=True) for name in ("file", "8")},
+        "lone": Case(Deployment(orders=orders // 24), clients=1, per_s=LONE_PER_S),
         "file-no-labels": Case(no_labels),
         "64-no-labels": Case(no_labels, clients=64),
         "backlog": Case(Deployment(orders=10 * orders)),
@@ -135,7 +138,7 @@ def measure(case: Case, web_options: Sequence[str] = ()) -> Figures:
             )
         else:
             result = pipeline.process_orders()
-        return Figures(result=result, response_ms=times, handover_ms=pipeline.row(HANDOVER_MS)[0])
+        return Figures(result=result, response_ms=times, label_ms=pipeline.row(LABEL_MS)[0])
 
 
 def _with(case: Case, **changes: object) -> Case:
@@ -222,9 +225,9 @@ def _columns(runs: Sequence[Figures]) -> dict[str, list[float]]:
         "orders/s": [run.result.orders_per_s for run in runs],
         "own CPU ms": [run.result.own_cpu_ms for run in runs],
         "PostgreSQL CPU ms": [run.result.cpu_ms["postgres"] for run in runs],
-        "largest peak MB": [max(run.result.peak_mb.values()) for run in runs],
+        "worker's peak MB": [run.result.peak_mb.get("worker") or run.result.peak_mb["run"] for run in runs],
         "response ms": [median(run.response_ms[201]) for run in runs if run.response_ms],
-        "handover ms": [run.handover_ms for run in runs],
+        "ms to the label": [run.label_ms for run in runs],
         "total MB (PSS)": [run.result.total_mb for run in runs],
         "connections": [run.result.connections for run in runs],
     }

@@ -2,8 +2,9 @@
 
 Notifications are best-effort. If a notification is lost, the `orderwright relay` process notifies the workers later.
 
-Workers also create jobs and send these notifications. A worker publishes from a background thread, so that an
-unresponsive broker cannot block the worker. If that thread's buffer is full, the worker drops new notifications.
+Workers and the HTTP API publish from a background thread, so that an unresponsive broker cannot block them, and so that
+many orders share a message under load. If that thread's buffer is full, they drop new notifications. Commands and the
+Python client publish before they return, because their process may exit at any time.
 """
 
 import threading
@@ -11,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Container, Iterable
 from time import monotonic
 
+from orderwright.application.concurrency.pace import Pace
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.domain.errors import BrokerUnavailable
@@ -21,6 +23,8 @@ SendWakeUps = Callable[[Iterable[tuple[str, str]]], None]
 
 COOLDOWN_S = 5.0
 BUFFER_SIZE = 10_000
+UNPACED_WAKE_UPS_PER_S = 40
+SEND_INTERVAL_S = 0.1
 
 
 def best_effort(send: SendWakeUps, clock: Callable[[], float] = monotonic) -> SendWakeUps:
@@ -57,7 +61,7 @@ def skip_paused(send: SendWakeUps, paused_steps: Callable[[], Container[str]]) -
 class WakeUpSender:
     """Send buffered wake-ups in batches from a background thread.
 
-    An error raised by `send` stops the thread and is passed to the `fail` callback.
+    If `send` raises an error, the thread drops that batch and passes the error to the `fail` callback.
     """
 
     def __init__(self, send: SendWakeUps, *, capacity: int = BUFFER_SIZE) -> None:
@@ -65,7 +69,7 @@ class WakeUpSender:
         self._capacity = capacity
         self._buffer: deque[tuple[str, str]] = deque()
         self._changed = threading.Condition()
-        self._stopping = False
+        self._stopping = threading.Event()
         self._fail: Callable[[BaseException], None] = lambda _error: None
         self._thread = OwnThread(target=self._run, name="announcing", daemon=True)
 
@@ -87,23 +91,26 @@ class WakeUpSender:
     def stop(self, timeout_s: float) -> bool:
         """Flush the buffer and stop. Return whether that finished within the timeout."""
         with self._changed:
-            self._stopping = True
+            self._stopping.set()
             self._changed.notify()
         if self._thread.ident is not None:
             self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
     def _run(self) -> None:
-        try:
-            while pairs := self._drain():
+        pace = Pace(items_per_s=UNPACED_WAKE_UPS_PER_S, interval_s=SEND_INTERVAL_S)
+        while pairs := self._drain():
+            pace.record(len(pairs))
+            try:
                 self._send(pairs)
-        except BaseException as error:  # noqa: BLE001 - the owning worker must shut down
-            self._fail(error)
+            except BaseException as error:  # noqa: BLE001 - the owner decides whether to shut down
+                self._fail(error)
+            self._stopping.wait(pace.pause_s())
 
     def _drain(self) -> list[tuple[str, str]]:
         """Wait for wake-ups and return all of them. Return an empty list once stopped."""
         with self._changed:
-            self._changed.wait_for(lambda: self._buffer or self._stopping)
+            self._changed.wait_for(lambda: self._buffer or self._stopping.is_set())
             pairs = list(self._buffer)
             self._buffer.clear()
         return pairs

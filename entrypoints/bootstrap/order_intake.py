@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from orderwright.application.engine.wakeups import skip_paused
+from orderwright.application.engine.wakeups import SendWakeUps, skip_paused
 from orderwright.application.intake.accept import Intake
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
@@ -18,13 +18,14 @@ def intake(
     before_storing: Callable[[], object] = lambda: None,
     *,
     follow_up: Callable[[OrderView], Changes] = lambda _view: (),
+    send_wakeups: SendWakeUps | None = None,
 ) -> Intake:
-    """Build the service that accepts new orders."""
+    """Build the service that accepts new orders. By default, it notifies the workers before it returns."""
     runtime.storage.durability()
     live = runtime.live_settings.watcher()
     return Intake(
         runtime.storage.store(),
-        skip_paused(runtime.messaging.wakeup_sender(), lambda: live.current().paused),
+        skip_paused(send_wakeups or runtime.messaging.wakeup_sender(), lambda: live.current().paused),
         runtime.policy(),
         key_store=runtime.storage.key_store(),
         actor=actor,

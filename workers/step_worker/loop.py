@@ -8,6 +8,7 @@ simulation.
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
+from orderwright.application.concurrency.pace import Pace
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.engine.batch_processor import BatchProcessor, PartResults
@@ -36,6 +37,8 @@ MAX_CONFLICTS = 20
 MAX_DEAD_LETTER_CRASHES = 3
 IDLE_AFTER_S = 6.0  # long enough for the circuit breakers to store the results of the last calls
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
+UNPACED_INPUTS_PER_S = 300  # an order is in about eight batches, so this is nearly 40 orders
+BATCH_INTERVAL_S = 0.04
 
 
 class WorkerLoop:
@@ -52,6 +55,7 @@ class WorkerLoop:
         self._budget = RetryBudget(deps.clock, share=settings.retry_share, floor=settings.retry_floor)
         self.alive_at = deps.clock()
         self.busy_s = 0.0  # the duration of the latest iteration, without its wait for messages
+        self._pace = Pace(items_per_s=UNPACED_INPUTS_PER_S, interval_s=BATCH_INTERVAL_S, clock=deps.clock)
         self._isolating = 0
         self._marked_overdue: set[Job] = set()
         self._draining = False
@@ -90,6 +94,13 @@ class WorkerLoop:
     def is_busy(self) -> bool:
         """Return whether there is work to do without waiting for a message."""
         return bool(self.in_flight.waiting) or self._claims.can_claim()
+
+    def pause_s(self) -> float:
+        """Return how long the caller should let the next batch fill. A backlog fills it without a pause."""
+        pause_s = self._pace.pause_s()
+        if not pause_s or self.is_busy() or self.deferred_services():
+            return 0.0
+        return pause_s
 
     def deferred_services(self) -> frozenset[str]:
         """Return the services that have more due jobs than this worker can start soon."""
@@ -165,6 +176,7 @@ class WorkerLoop:
     def _process_batch(self) -> None:
         """Decide and append up to one batch of queued inputs."""
         inputs = self._quarantine_poison_orders(self._next_inputs())
+        self._pace.record(len(inputs))
         options = self._runner_options(inputs)
         parts = self.batch.process(inputs, options) if inputs else iter(())
         authorizing: list[str] = []

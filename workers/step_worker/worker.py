@@ -220,6 +220,8 @@ class StepWorker:
                 self._saturation.poll(self.lease.current, time.monotonic())
                 self._heartbeat.beat(reached=self.lease.current_epoch() is not None)
                 backoff.reset()
+                if pause_s := self.loop.pause_s():
+                    self._stop.wait(pause_s)
             except StoreUnavailable as error:
                 pause_s = backoff.next_delay()
                 self._heartbeat.beat(reached=False)

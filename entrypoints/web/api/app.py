@@ -42,7 +42,7 @@ class ApiApplication:
     """Serves `BASE_PATH`. Raises `Misconfigured` at startup if the installation cannot accept orders."""
 
     def __init__(self, runtime: Runtime) -> None:
-        self._backend = api_backend(runtime)
+        self._backend = api_backend(runtime, send_wakeups=runtime.messaging.background_wakeup_sender())
         self._backend.intake("api")  # checks the master key, the payment settings and durability
         self._tokens = runtime.api_tokens()
         self._rate_limit = RateLimit(runtime.settings.api_rate_limit)
