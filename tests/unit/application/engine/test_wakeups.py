@@ -81,7 +81,7 @@ def test_stop_times_out_while_the_broker_hangs() -> None:
     assert sender.stop(TIMEOUT_S)
 
 
-def test_unexpected_error_reaches_the_failure_callback() -> None:
+def test_each_unexpected_error_reaches_the_failure_callback() -> None:
     def fails(_pairs: Iterable[tuple[str, str]]) -> None:
         raise ValueError("unexpected")
 
@@ -90,7 +90,9 @@ def test_unexpected_error_reaches_the_failure_callback() -> None:
     sender.start(errors.append)
     sender([("risk", "o1")])
     await_that(lambda: bool(errors), within_s=TIMEOUT_S)
+    sender([("risk", "o2")])
     assert sender.stop(TIMEOUT_S)
+    assert len(errors) == 2
 
 
 def test_stop_before_start_succeeds() -> None:

@@ -1,0 +1,40 @@
+"""When a worker lets its next batch fill. The loop's clock stands still, as on an infinitely fast machine."""
+
+from functools import partial
+
+import pytest
+
+from orderwright.workers.step_worker import worker as worker_module
+from orderwright.workers.step_worker.dependencies import Dependencies
+from tests.kit.shop.pipeline import step_once
+
+
+@pytest.fixture(autouse=True)
+def _stopped_clock(monkeypatch):
+    monkeypatch.setattr(worker_module, "Dependencies", partial(Dependencies, clock=lambda: 0.0))
+
+
+def process(shop, count, **settings):
+    """Process new orders, and return each iteration's pause with the number of orders that no worker has started."""
+    shop.receive("cup")
+    shop.receive("pot")
+    worker = shop.worker(**settings)
+    orders = [f"o{number}" for number in range(count)]
+    shop.place(*orders)
+    shop.wake(worker, *orders)
+    iterations = []
+    for _ in range(100):
+        step_once(worker)
+        unstarted = sum(job.state == "ready" and job.key.step == "risk" for job in shop.store.runs())
+        iterations.append((worker.loop.pause_s(), unstarted))
+    assert shop.closed(*orders)
+    return iterations
+
+
+def test_a_lone_order_never_waits(shop):
+    assert {pause_s for pause_s, _ in process(shop, 1)} == {0}
+
+
+def test_a_worker_under_load_pauses_only_once_its_backlog_is_gone(shop):
+    iterations = process(shop, 60, batch=10)
+    assert {unstarted for pause_s, unstarted in iterations if pause_s} == {0}
