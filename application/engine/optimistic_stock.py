@@ -19,6 +19,7 @@ from orderwright.application.engine.order_runner import AdvanceResult
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import StockAllocated, StockEvent, StockShipped
+from orderwright.domain.streams import split_fulfillment_id
 
 
 def may_decide_before_lock(part: Part, cached: StockBook) -> bool:
@@ -67,7 +68,8 @@ def _allocates_or_ships_other_order(event: StockEvent, order_ids: Container[str]
     """An order can be newer than the cached stock. A step that missed its allocation would deduct no units."""
     if not isinstance(event, StockAllocated | StockShipped):
         return False
-    return event.fulfillment_id.partition("+")[0] not in order_ids
+    order_id, _ = split_fulfillment_id(event.fulfillment_id)
+    return order_id not in order_ids
 
 
 def _with_later_versions(result: AdvanceResult, missed_counts: Mapping[str, int]) -> AdvanceResult:
