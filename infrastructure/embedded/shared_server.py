@@ -44,7 +44,9 @@ def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
                 _start_watchdog(data_dir)
             yield server
         finally:
-            if os.getpid() == pid:  # a forked child shares its parent's lock and must not release it
+            # A forked child shares its parent's lock. During interpreter shutdown, imports fail, so the watchdog
+            # stops the server instead.
+            if os.getpid() == pid and not sys.is_finalizing():
                 _release(server, data_dir, users_lock.fileno())
 
 

@@ -17,6 +17,7 @@ from orderwright.infrastructure.embedded.shared_server import embedded_server
 from tests.integration.entrypoints.client.forking_program import FORKING_PROGRAM
 from tests.kit.corpus import document
 from tests.kit.servers.webhook_receiver import WebhookReceiver
+from tests.kit.waiting import await_that
 
 
 def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
@@ -31,6 +32,15 @@ def test_a_forked_child_does_not_stop_the_embedded_database(tmp_path):
         pass
     command = [sys.executable, "-c", FORKING_PROGRAM, json.dumps([{}, document()])]
     subprocess.run(command, cwd=tmp_path, check=True, timeout=100)
+
+
+def test_a_script_that_never_closes_its_client_exits_quietly_and_the_embedded_database_stops(tmp_path):
+    with embedded_server(tmp_path / ".orderwright") as server:
+        pass
+    program = "import orderwright; client = orderwright.Client.connect(lazy=True); client.list_orders()"
+    script = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, capture_output=True, check=True, timeout=100)
+    assert b"Traceback" not in script.stderr
+    await_that(lambda: not server.status().running)
 
 
 def test_the_settings_can_select_the_http_api(api, monkeypatch):
