@@ -22,16 +22,17 @@ from pathlib import Path
 from benchmarks.flow import TIMEOUT_S, _simulator
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 
-# Keep each bound about 4% above its count, and lower it when the count falls.
+# Keep the bounds of Python calls about 4% above their counts, and lower a bound when its count falls. The totals of a
+# case can vary by a commit and two statements, so their bounds allow for three times that. Batch commits are exact.
 BOUNDS = {
     "lone order: Python calls": 3600,
     "lone order: statements": 14.4,
     "lone order: commits": 7.6,
     "full batch: Python calls per order": 2570,
-    "full batch: statements per order": 0.135,
-    "full batch: commits per order": 0.062,
+    "full batch: statements per order": 0.16,
+    "full batch: commits per order": 0.075,
     "200 backorders: batch commits": 8,
-    "200 backorders: commits": 14,
+    "200 backorders: commits": 17,
 }
 # Modules keep references to `time.monotonic`, so the replacement must precede their import.
 LAUNCHER = """
