@@ -6,14 +6,42 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
+from urllib.request import Request, urlopen
 
 from tests.kit.paths import ROOT
+from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.system.deploy.sandbox import ENVIRONMENT, Sandbox
 
 
+class Shop(FakeWooCommerce):
+    """A shop that also sends its webhooks, and receives those of Orderwright."""
+
+    def __init__(self) -> None:
+        super().__init__(live=True)
+        self._receiver = WebhookReceiver()
+
+    def send_all_webhooks(self, url: str) -> None:
+        for headers, body in list(self.webhooks):
+            urlopen(Request(url, body, headers), timeout=60).close()
+
+    def receiver_url(self) -> str:
+        return self._receiver.url
+
+    def start_receiver(self, secret: str) -> None:
+        self._receiver.secret = secret
+        self._receiver.listen()
+
+    def received_events(self) -> list[Any]:
+        return self._receiver.events()
+
+    def close(self) -> None:
+        self._receiver.close()
+        super().close()
+
+
 class SandboxedShop:
-    """A proxy for the methods of `FakeWooCommerce`. Arguments and results are JSON values."""
+    """A proxy for the methods of `Shop`. Arguments and results are JSON values."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
@@ -37,7 +65,7 @@ def sandboxed_shop(sandbox: Sandbox) -> Iterator[SandboxedShop]:
 
 
 def main() -> None:
-    with closing(FakeWooCommerce(live=True)) as shop:
+    with closing(Shop()) as shop:
         for line in sys.stdin:
             method, arguments, options = json.loads(line)
             sys.stdout.write(json.dumps(getattr(shop, method)(*arguments, **options)) + "\n")

@@ -1,6 +1,5 @@
 """Run `upgrade.sh` on a server that release 0.5.0 installed, and `release.sh` on a broken environment."""
 
-import json
 import re
 import sys
 from pathlib import Path
@@ -8,24 +7,31 @@ from pathlib import Path
 import pytest
 
 from tests.kit.paths import ROOT
-from tests.kit.program import order_line
 from tests.kit.waiting import await_that
+from tests.system.deploy.older_release import (
+    DEPLOY,
+    OLD,
+    PAYMENTS,
+    PSQL,
+    SIMULATOR_LEDGER,
+    Operator,
+    connect_adapter_and_shop,
+    current_release,
+    installed_release,
+    open_report,
+    repair_step,
+    upgrade,
+)
 from tests.system.deploy.one_server import (
-    ALARM_SCRIPT,
-    GATEWAY,
-    GUIDE,
     ORDERWRIGHT,
     RELEASE,
-    UPGRADE_GUIDE,
     await_closed_orders,
     prepare,
-    run_section,
     submit,
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade import hosted_checkout
-from tests.system.upgrade.releases import RELEASE_0_5_0, checkout_release
+from tests.system.upgrade.releases import RELEASE_0_5_0
 
 pytestmark = [
     pytest.mark.process,
@@ -33,16 +39,7 @@ pytestmark = [
     pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason()),
 ]
 
-OLD = "/opt/orderwright/old"
-DEPLOY = "/opt/orderwright/source/deploy"
-[UPGRADE] = UPGRADE_GUIDE.shell_blocks_under("Upgrade one server")
-PSQL = "sudo -u postgres psql -X --set ON_ERROR_STOP=1 orderwright"
 PROCESS_IDS = "grep . /run/units/orderwright* --with-filename"
-STEP = """
-from orderwright import CustomStep, StepResult
-
-notify = CustomStep("notify_erp", before="dispatch", run=lambda *_: StepResult.done())
-"""
 REFUSE_MIGRATIONS = "ALTER TABLE orderwright_migrations ADD CONSTRAINT refused CHECK (version < 108) NOT VALID"
 ALLOW_MIGRATIONS = "ALTER TABLE orderwright_migrations DROP CONSTRAINT refused"
 CONCURRENT_INDEX = "-- migrate:no-transaction\nCREATE INDEX CONCURRENTLY IF NOT EXISTS late ON missing (id);\n"
@@ -51,48 +48,8 @@ UPGRADE_UNIT = "orderwright-upgrade.service"
 
 @pytest.fixture
 def server(tmp_path):
-    """A stopped installation of 0.5.0 with a custom step in its own environment, and this checkout as the source."""
-    source = checkout_release(RELEASE_0_5_0, tmp_path, {}).source
-    with Sandbox(tmp_path) as sandbox:
-        shell = sandbox.run_script
-        version = prepare(sandbox)
-        shell(f"""
-            cp -a {RELEASE} {OLD}
-            cp -a {source} {OLD}/source
-            chmod 755 {OLD}/source
-            {OLD}/bin/python -m compileall -q {OLD}/source/src/orderwright/*/
-            rm -r {DEPLOY}
-            cp -r {source}/deploy {DEPLOY}
-            sed -i s/now/old/ /usr/local/bin/git
-            setsid {RELEASE}/bin/orderwright simulator --port 8077 --ledger /srv/ledger.db >/dev/null 2>&1 &
-        """)
-        program = f'PYTHONPATH={OLD}/source/src exec {OLD}/bin/python -m orderwright "$@"'
-        sandbox.write(f"{OLD}/bin/orderwright", f"#!/bin/sh\n{program}\n")
-        sandbox.write(f"{OLD}/source/src/shop_steps.py", STEP)
-        run_section(sandbox, "Install", version)
-        [settings] = GUIDE.shell_blocks_under("Settings")
-        shell(settings.replace("orderwright init", f"orderwright init --gateway-url {GATEWAY}"))
-        shell(f"""
-            sed -i '1i custom_steps = ["shop_steps:notify"]' /etc/orderwright/orderwright.toml
-            systemctl enable --now pg_receivewal@{version}-main pg_basebackup@{version}-main.timer
-            rm -r {DEPLOY}
-            cp -r {ROOT}/deploy {DEPLOY}
-            sed -i s/old/now/ /usr/local/bin/git
-        """)
-        sandbox.write("/etc/orderwright/alarm", ALARM_SCRIPT)
+    with installed_release(RELEASE_0_5_0, tmp_path) as sandbox:
         yield sandbox
-
-
-def upgrade(server, *, code=0):
-    return server.run_script(f"exec 2>&1\n{UPGRADE}", code=code, within_s=600)
-
-
-def repair_step(server):
-    server.run_script(f"cp {OLD}/source/src/shop_steps.py /etc/orderwright/code")
-
-
-def current_release(server):
-    return server.run_script("readlink /opt/orderwright/current").strip()
 
 
 @pytest.mark.parametrize(
@@ -182,15 +139,6 @@ def await_upgrade_unit(server):
     is_running = f"if [ -e /proc/$(cat /run/units/{UPGRADE_UNIT} || echo none) ]; then echo yes; fi"
     await_that(lambda: not server.run_script(is_running), within_s=300)
     return server.run_script(f"cat /run/log-{UPGRADE_UNIT} || true")
-
-
-def open_report(server):
-    """Leave a transaction open on the order list, and return its server process."""
-    query = "BEGIN; SELECT FROM order_summary_v1;"
-    server.run_script(f"({{ echo '{query}'; sleep infinity; }} | PGAPPNAME=report {PSQL}) >/dev/null 2>&1 &")
-    session = "SELECT pid FROM pg_stat_activity WHERE application_name = 'report' AND query LIKE 'SELECT%'"
-    await_that(lambda: Operator(server).psql(session), within_s=60)
-    return Operator(server).psql(session)[0]
 
 
 def signal_upgrade(server, signal, *, after):
@@ -294,14 +242,6 @@ def test_an_environment_is_rebuilt_only_if_its_program_fails(tmp_path):
 
 # An upgrade with work in flight. Every order has two cups, which cost EUR 20.00 together.
 
-PAYMENTS = "/srv/payments/ledger.db"
-SIMULATOR_LEDGER = "/srv/ledger.db"
-PROVIDER = f"""
-from hosted_checkout import HostedCheckout
-from orderwright.adapters import Provider
-
-PROVIDER = Provider(name="hosted", service="payment", build=lambda _: HostedCheckout("{PAYMENTS}"), checkout_prefixes=())
-"""
 INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000}]}
 CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
 PRINTED = {
@@ -310,87 +250,6 @@ PRINTED = {
     **dict.fromkeys(("CASH", "CASH-REFUSED"), CASH),
 }
 """The orders whose labels and slips the old release prints, with their ways to pay. The default is a saved card."""
-
-
-class Operator:
-    """Run the installed release's commands, and read the ledgers of the providers."""
-
-    def __init__(self, server):
-        self.server = server
-
-    def run(self, command, stdin=""):
-        return self.server.run_script(f"cd /tmp; {ORDERWRIGHT} {command}", stdin=stdin)
-
-    def query(self, command):
-        """Return a command's JSON output. A command that finds a problem exits with 1."""
-        return json.loads(self.run(f"{command} --json || test $? = 1"))
-
-    def submit(self, orders):
-        lines = [{"sku": "CUP", "quantity": 2, "amount": 2000}]
-        documents = [
-            order_line(0, order_id=name, lines=lines, total=2000, **{"payment": {"token": name}} | payment).decode()
-            for name, payment in orders.items()
-        ]
-        self.run("submit -", stdin="\n".join(documents))
-
-    def sql(self, file, statement):
-        program = (
-            "import json, sqlite3, sys; database = sqlite3.connect(sys.argv[1], timeout=30, isolation_level=None); "
-            "print(json.dumps(database.execute(sys.stdin.read()).fetchall()))"
-        )
-        rows = self.server.run_script(f"{sys.executable} -Ic '{program}' {file}", stdin=statement)
-        return [tuple(row) for row in json.loads(rows)]
-
-    def psql(self, statement):
-        return self.server.run_script(f"{PSQL} -At", stdin=statement).splitlines()
-
-    def await_event(self, event, *orders):
-        query = f"SELECT substring(stream FROM '-([^+]*)') FROM events WHERE type = '{event}'"
-        await_that(lambda: set(self.psql(query)) >= set(orders), lambda: (event, self.history()), within_s=90)
-
-    def await_idle(self):
-        """Wait for all jobs that are due, except those that the test blocks, and then for the read models."""
-        due = "SELECT step FROM step_runs WHERE state IN ('ready', 'running') AND due_at <= now()"
-        await_that(lambda: set(self.psql(due)) <= {"label", "deliver", "refund"}, self.history, within_s=90)
-        self.run("projections wait --timeout 60")
-
-    def history(self):
-        return self.psql("SELECT stream, string_agg(type, ' ' ORDER BY position) FROM events GROUP BY stream")
-
-    def printed_documents(self):
-        return {parcel["order_id"]: sorted(parcel["printed"]) for parcel in self.query("parcels list")}
-
-    def open_breakers(self):
-        return [breaker["dependency"] for breaker in self.query("breakers list") if breaker["state"] != "closed"]
-
-    def side_effects(self):
-        tables = {table: self.sql(SIMULATOR_LEDGER, f"SELECT * FROM {table}") for table in ("labels", "mails")}
-        return tables | {"payments": self.sql(PAYMENTS, "SELECT * FROM ledger")}
-
-
-def connect_adapter_and_shop(operator, shop):
-    server = operator.server
-    repair_step(server)
-    server.write("/etc/orderwright/code/hosted_checkout.py", Path(hosted_checkout.__file__).read_text())
-    server.write("/etc/orderwright/code/shop_payments.py", PROVIDER)
-    server.run_script("install --directory --mode 777 /srv/payments")
-    for table in hosted_checkout.TABLES:
-        operator.sql(PAYMENTS, table)
-    shop.add_product("CUP", stock=100)
-    connection = shop.settings() | {"include_unpaid": True, "publish_stock": True, "poll_s": 1, "stock_interval_s": 1}
-    settings = [
-        'payment_service = "shop_payments:PROVIDER"',
-        "sync_payments = true",
-        'warehouse_service = "manual"',
-        *(f"shops.main.{name} = {json.dumps(value)}" for name, value in connection.items()),
-    ]
-    server.write("/tmp/settings", "\n".join(settings) + "\n")
-    server.run_script(f"""
-        chmod 666 {PAYMENTS}
-        sed -i -E -e '/^(payment_service|sync_payments|warehouse_service) /d' -e '1r /tmp/settings' \\
-            /etc/orderwright/orderwright.toml
-        curl --fail --silent -X PUT {GATEWAY}/control --json '{{"drop_offs": true, "sample_labels": true}}'
-    """)
 
 
 def leave_work_in_flight(old, shop):
@@ -455,7 +314,7 @@ def finish_the_work(new, shop, sales):
 def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_lost_or_doubled(server):
     operator = Operator(server)
     with sandboxed_shop(server) as shop:
-        connect_adapter_and_shop(operator, shop)
+        connect_adapter_and_shop(operator, shop, 'warehouse_service = "manual"')
         sales = leave_work_in_flight(operator, shop)
         on_paper = ["CARD", "CARD-CANCELLED", "INVOICE", "INVOICE-CANCELLED", "CASH", *sales[1:]]
         printed = {order: ["label", "slip"] for order in on_paper} | {"UNPRINTED": []}
