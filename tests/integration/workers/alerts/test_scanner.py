@@ -65,9 +65,9 @@ def test_keys_are_probed_every_half_hour_and_permissions_daily(installation, mon
     for minute in (0, 1, 29, 30, 24 * 60):
         installation.alerts_at(minute)
         totals.append((len(reads), len(installation.smtp.ehlo_hostnames)))
-    assert totals == [(11, 1), (11, 1), (11, 1), (12, 2), (23, 3)]
+    assert totals == [(12, 1), (12, 1), (12, 1), (13, 2), (25, 3)]
     list(doctor.examine(health_checks(installation.runtime)))
-    assert (len(reads), len(installation.smtp.ehlo_hostnames)) == (34, 4)
+    assert (len(reads), len(installation.smtp.ehlo_hostnames)) == (37, 4)
 
 
 def test_an_open_breaker_causes_one_probe_of_its_own_service(installation, monkeypatch):
