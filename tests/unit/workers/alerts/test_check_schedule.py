@@ -35,7 +35,7 @@ def test_a_brief_fault_is_checked_again_before_its_email_is_due():
 def test_a_permission_that_is_missing_all_month_costs_fewer_than_2000_stripe_reads():
     probes = minutes_of_runs("payment service", minutes=MONTH)
     permission_checks = minutes_of_runs("payment permissions", minutes=MONTH, failing=range(MONTH))
-    assert len(probes) + 10 * len(permission_checks) < 2000
+    assert len(probes) + 11 * len(permission_checks) < 2000
 
 
 @pytest.mark.parametrize("error", [ConnectionError, SystemExit])
