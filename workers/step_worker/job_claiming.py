@@ -89,6 +89,10 @@ class Claims:
             return self._claim_limit() > 0
         return any(self._deferred_room(step)[0] for step in self._deferred)
 
+    def has_unclaimed_jobs(self) -> bool:
+        """Return whether this worker knows of due jobs that it has not claimed, for example for lack of capacity."""
+        return bool(self._pending or self._more_is_due or self._deferred)
+
     def deferred_services(self) -> frozenset[str]:
         """Return the services that have jobs waiting in the database because this worker has no room for them."""
         return frozenset(name for step, names in self._deferred.items() for name in names or [DEPENDENCY.get(step, "")])

@@ -37,8 +37,8 @@ MAX_CONFLICTS = 20
 MAX_DEAD_LETTER_CRASHES = 3
 IDLE_AFTER_S = 6.0  # long enough for the circuit breakers to store the results of the last calls
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
-UNPACED_INPUTS_PER_S = 300  # an order is in about eight batches, so this is nearly 40 orders
-BATCH_INTERVAL_S = 0.04
+UNPACED_INPUTS_PER_S = 280  # an order is in about seven batches, so this is 40 orders
+BATCH_INTERVAL_S = 0.05
 
 
 class WorkerLoop:
@@ -97,10 +97,9 @@ class WorkerLoop:
 
     def pause_s(self) -> float:
         """Return how long the caller should let the next batch fill. A backlog fills it without a pause."""
-        pause_s = self._pace.pause_s()
-        if not pause_s or self.is_busy() or self.deferred_services():
+        if self.in_flight.waiting or self._claims.has_unclaimed_jobs():
             return 0.0
-        return pause_s
+        return self._pace.pause_s()
 
     def deferred_services(self) -> frozenset[str]:
         """Return the services that have more due jobs than this worker can start soon."""

@@ -35,6 +35,7 @@ def test_a_lone_order_never_waits(shop):
     assert {pause_s for pause_s, _ in process(shop, 1)} == {0}
 
 
-def test_a_worker_under_load_pauses_only_once_its_backlog_is_gone(shop):
-    iterations = process(shop, 60, batch=10)
+@pytest.mark.parametrize("limit", [{"batch": 10}, {"in_flight": 20}], ids=str)
+def test_a_worker_under_load_pauses_only_once_its_backlog_is_gone(shop, limit):
+    iterations = process(shop, 60, **limit)
     assert {unstarted for pause_s, unstarted in iterations if pause_s} == {0}
