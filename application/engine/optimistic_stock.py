@@ -26,8 +26,11 @@ def may_decide_before_lock(part: Part, cached: StockBook) -> bool:
     """Return whether the part's steps may run on the cached stock.
 
     Each allocation of an untracked SKU also adjusts its stock, so concurrent workers would always have to repeat it.
+    Repeating the step of a failed call would spend the retry budget twice.
     """
     if part.linked or any(order.view.order.backorders for order in part.orders.values()):
+        return False
+    if any(isinstance(response, Exception) for inputs in part.inputs.values() for _, response in inputs.responses):
         return False
     stocks = (cached[stream] for stream in part.stock_streams)
     return all(stock.is_tracked and not stock.backorders for stock in stocks)
