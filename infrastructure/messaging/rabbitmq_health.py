@@ -19,7 +19,7 @@ from typing import Literal
 import amqp
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.messaging import INTAKE_QUEUE, BrokerFault, Outbound
+from orderwright.application.ports.messaging import BrokerFault, Outbound
 from orderwright.infrastructure.messaging import topology
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection, Confirms, host_and_port
 from orderwright.infrastructure.messaging.connection import Untyped
@@ -28,6 +28,7 @@ from orderwright.infrastructure.messaging.settings import BrokerSettings
 PROBE_S = 10.0
 PROBE_EXPIRES_MS = 60_000
 PAUSE_S = 0.05
+READ_ONLY_USERS = {topology.USER.format(role=role) for role in ("doctor", "keeper")}
 POLICY_FIX = "find the policy with `rabbitmqctl list_policies` or `list_operator_policies`, and exclude the ow_ queues"
 NONCRITICAL_ARGUMENTS = {"x-max-length", "x-delivery-limit"}
 ARGUMENT_MISMATCH = re.compile(
@@ -78,15 +79,9 @@ def _probe_without_queue(connection: AmqpConnection, missing_queue: str) -> Brok
     try:
         _publish_test_message(connection, missing_queue)
     except amqp.exceptions.AccessRefused as error:
-        if connection.user in _publishing_users(connection.settings):
+        if connection.user not in READ_ONLY_USERS:
             return connection.explain(error)
     return None
-
-
-def _publishing_users(settings: BrokerSettings) -> set[str]:
-    """Return the users of `broker definitions` that must publish. Any other user may be read-only on purpose."""
-    roles = topology.role_permissions(settings, (), INTAKE_QUEUE)
-    return {topology.USER.format(role=role) for role, granted in roles.items() if granted.write == topology.SEND}
 
 
 def _publish_test_message(connection: AmqpConnection, queue: str) -> bool:

@@ -22,7 +22,6 @@ WARNINGS_WITHOUT_ALERT = frozenset(
         "email design",
         "email links",
         "etcd alarms",
-        "etcd user",
         "event rights",
         "master key",
         "personal data",

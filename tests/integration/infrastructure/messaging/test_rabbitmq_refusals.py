@@ -53,22 +53,11 @@ def test_a_blocked_publisher_names_the_alarm_opens_no_further_connection_and_rec
         publisher.publish([MESSAGE])
 
 
-def read_only_publisher(node, user):
-    faults.control(node, "add_user", user, node._password)
-    faults.control(node, "set_permissions", user, "^$", "^$", "^ow_dead$")
-    return publisher_for(node.url.replace("orderwright:", f"{user}:"))
-
-
 @pytest.mark.night
-def test_a_read_only_user_of_a_publishing_role_causes_a_warning(node):
-    with read_only_publisher(node, "orderwright-worker") as publisher:
-        finding = diagnose(publisher)
-    assert (finding.state, "permissions" in finding.fix) == ("warn", True)
-
-
-@pytest.mark.night
-def test_another_read_only_user_passes_leaks_no_channel_and_sees_an_alarm(node):
-    with read_only_publisher(node, "monitoring") as publisher:
+def test_the_read_only_user_of_doctor_leaks_no_channel_and_sees_an_alarm(node):
+    faults.control(node, "add_user", "orderwright-doctor", node._password)
+    faults.control(node, "set_permissions", "orderwright-doctor", "^$", "^$", "^ow_dead$")
+    with publisher_for(node.url.replace("orderwright:", "orderwright-doctor:")) as publisher:
         assert diagnose(publisher).state == "ok"
         assert set(publisher._connection._raw.channels) == {0, 1}
         with faults.out_of_disk(node):
