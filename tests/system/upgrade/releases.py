@@ -36,6 +36,7 @@ STORED_FORMATS = {
     18: "6a25d5f1",
     21: "3dc026ed",
     29: "af6b923c",
+    31: "2be76056",
 }
 """A commit that writes each released format in `formats.md`."""
 
