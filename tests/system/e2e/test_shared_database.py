@@ -56,7 +56,7 @@ def test_orders_are_fulfilled_with_unusual_defaults(route, request, tmp_path, sh
         outbox.create_table(connection)
         for number in range(5):
             outbox.submit(connection, order_line(number, order_id=f"注文-{number}", lines=lines))
-    with program.running("run") as process:
+    with program.running("run", "--port", "0") as process:
         await_that(lambda: execute(shared, CLOSED) == 5 or process.process.poll() is not None, within_s=60)
         findings = program.call("doctor", "--json").json()
         result = process.stop()
