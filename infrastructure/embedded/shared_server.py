@@ -44,9 +44,11 @@ def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
                 _start_watchdog(data_dir)
             yield server
         finally:
-            # A forked child shares its parent's lock. During interpreter shutdown, imports fail, so the watchdog
-            # stops the server instead.
-            if os.getpid() == pid and not sys.is_finalizing():
+            if sys.is_finalizing():
+                # Imports fail now, so the watchdog must stop the server. It cannot while the owner is alive, so a
+                # duplicate descriptor keeps the lock until this process has ended.
+                os.dup(users_lock.fileno())
+            elif os.getpid() == pid:  # a forked child shares its parent's lock and must not release it
                 _release(server, data_dir, users_lock.fileno())
 
 
