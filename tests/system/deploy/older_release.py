@@ -133,10 +133,10 @@ class Operator:
         query = f"SELECT substring(stream FROM '-([^+]*)') FROM events WHERE type = '{event}'"
         await_that(lambda: set(self.psql(query)) >= set(orders), lambda: (event, self.history()), within_s=90)
 
-    def await_idle(self):
-        """Wait for all jobs that are due, except those that the test blocks, and then for the read models."""
+    def await_idle(self, *, blocked=()):
+        """Wait for all jobs that are due, except those of the blocked steps, and then for the read models."""
         due = "SELECT step FROM step_runs WHERE state IN ('ready', 'running') AND due_at <= now()"
-        await_that(lambda: set(self.psql(due)) <= {"label", "deliver", "refund"}, self.history, within_s=90)
+        await_that(lambda: set(self.psql(due)) <= set(blocked), self.history, within_s=90)
         self.run("projections wait --timeout 60")
 
     def history(self):

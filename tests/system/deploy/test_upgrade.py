@@ -244,6 +244,7 @@ def test_an_environment_is_rebuilt_only_if_its_program_fails(tmp_path):
 
 INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000}]}
 CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
+BLOCKED_STEPS = ("label", "deliver", "refund")
 PRINTED = {
     **{order: {} for order in ("CARD", "CARD-CANCELLED", "REFUND-PENDING", "REFUND-PAUSED")},
     **dict.fromkeys(("INVOICE", "INVOICE-CANCELLED"), INVOICE),
@@ -260,7 +261,7 @@ def leave_work_in_flight(old, shop):
     old.server.run_script("systemctl start orderwright.service")
     old.submit(PRINTED)
     old.await_event("PickAccepted", *PRINTED, *sales)
-    old.await_idle()
+    old.await_idle(blocked=BLOCKED_STEPS)
     old.run("parcels labels --unprinted")
     old.run("parcels slips --unprinted")
     old.submit({"UNPRINTED": {}})
@@ -278,7 +279,7 @@ def leave_work_in_flight(old, shop):
     old.await_event("FulfillmentCreated", "NO-LABEL")
     old.run("payments refund REFUND-PAUSED --amount 5.00")
     await_that(lambda: shop.state(sales[0]) == "completed")
-    old.await_idle()
+    old.await_idle(blocked=BLOCKED_STEPS)
     return sales
 
 
@@ -322,7 +323,7 @@ def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_los
         side_effects = operator.side_effects()
 
         assert f"Upgraded to {RELEASE}" in upgrade(server)
-        operator.await_idle()
+        operator.await_idle(blocked=BLOCKED_STEPS)
         assert operator.side_effects() == side_effects
         assert operator.printed_documents() == printed
         assert operator.open_breakers() == ["carrier"]

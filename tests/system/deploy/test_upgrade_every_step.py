@@ -40,7 +40,7 @@ pytestmark = [
 STEP_CALLS = "/srv/payments/steps.log"
 ERP_REPAIRED = "/srv/payments/repaired"
 STEPS = f"""
-import os
+import os, time
 from datetime import timedelta
 from orderwright import CustomStep, StepResult
 
@@ -48,6 +48,8 @@ def log(action):
     def call(order, key):
         if "broken" in order.tags and not os.path.exists("{ERP_REPAIRED}"):
             return "no step result"
+        while "slow" in order.tags and not os.path.exists("{ERP_REPAIRED}"):
+            time.sleep(0.1)
         with open("{STEP_CALLS}", "a") as file:
             print(action, key, file=file)
         return StepResult.pending() if "wait" in order.tags else StepResult.done()
@@ -55,7 +57,7 @@ def log(action):
 
 erp = CustomStep(
     "erp", before="allocate", run=log("run"), undo=log("undo"), when=lambda order: "erp" in order.tags,
-    timeout=timedelta(days=2),
+    timeout=timedelta(days=2), call_timeout=timedelta(hours=1),
 )
 approval = CustomStep("approval", before="authorize", when=lambda order: "b2b" in order.tags, timeout=timedelta(seconds=1))
 """
@@ -87,6 +89,7 @@ WAITING = {
     "CALLBACK": {"tags": ["erp", "wait"]},
     "UNDO": {"tags": ["erp", "wait"]},
     "DEAD": {"tags": ["erp", "broken"]},
+    "RUNNING": {"tags": ["erp", "slow"]},
 }
 CANCELLED = ("CANCEL", "UNDO", "VOID", "STAND-DOWN")
 LAST_STEP_FIRST = (
@@ -267,6 +270,13 @@ def check_goods(new, shop, sales, shipped):
     await_that(lambda: shop.available("CUP") == cups, within_s=90)
 
 
+def check_labels(new, shipped):
+    rows = new.sql(SIMULATOR_LEDGER, "SELECT fulfillment_id, refunded_at IS NOT NULL FROM labels")
+    valid = [(f"{order}+1", False) for order in shipped if order != "CASH"]  # its label is from the carrier's portal
+    refunded = [(f"{order}+1", True) for order in ("CASH", "EDITED", "VOID", "STAND-DOWN")]
+    assert Counter(rows) == Counter([*valid, *refunded, ("RETURN:return:1", False)])
+
+
 def check_messages(new, shop, orders, shipped):
     def webhooks():
         return Counter((event["type"], event["data"]["order_id"]) for event in shop.received_events())
@@ -279,7 +289,7 @@ def check_messages(new, shop, orders, shipped):
     emails = Counter(new.sql(SIMULATOR_LEDGER, "SELECT order_id, template FROM mails"))
     assert [email for email, count in emails.items() if count > 1] == []
     assert {order for order, template in emails if template == "parcel_shipped"} >= set(ON_CARD) - set(CANCELLED)
-    runs = [f"run {order}:step:erp:1" for order in (*LAST_STEP_FIRST, "CALLBACK", "UNDO", "DEAD")]
+    runs = [f"run {order}:step:erp:1" for order in (*LAST_STEP_FIRST, "CALLBACK", "UNDO", "DEAD", "RUNNING")]
     assert Counter(new.server.run_script(f"cat {STEP_CALLS}").splitlines()) == Counter([*runs, "undo UNDO:step:erp:1"])
 
 
@@ -294,6 +304,7 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(tmp_pat
         operator.await_job(sales[0], "risk")
         jobs = operator.jobs()
         assert {step for _, step in jobs} == set(Step) - {Step.RECOVER}  # only a restore schedules that step
+        assert "RUNNING" in operator.psql("SELECT order_id FROM step_runs WHERE state = 'running'")
         side_effects = operator.side_effects()
 
         report = open_report(server)
@@ -315,5 +326,6 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(tmp_pat
         check_money(operator)
         check_goods(operator, shop, sales, shipped)
         check_messages(operator, shop, orders, shipped)
+        check_labels(operator, shipped)
         assert operator.query("attention list") == []
         server.run_script("sudo -u postgres -g orderwright orderwright replay --verify")
