@@ -42,7 +42,7 @@ def test_the_check_lists_a_method_to_map_and_a_count_covers_earlier_counter_sale
         run(new, "migrate up")
         order = shop.checkout({"CUP": 1})
         shop.change_shipping_method(order, METHOD)
-        check = GUIDE.span("shops check").replace("NAME", "main --json")
+        check = GUIDE.span("shops check NAME").replace("NAME", "main --json")
         assert METHOD in run(new, check).out
         mapped = settings | {"shipping_methods": {METHOD: "pick-up"}}
         new.environment["ORDERWRIGHT_SHOPS"] = json.dumps({"main": mapped})
