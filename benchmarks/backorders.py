@@ -1,6 +1,9 @@
 """Benchmark the release of backorders: many orders wait for one SKU, and a single delivery covers them all.
 
 Timing runs from the delivery to the last `OrderClosed`. The ratio is relative to the same number of in-stock orders.
+Commits are those that append events after the delivery. The services run in the worker's thread, or with `--latency-ms`
+in the HTTP simulator.
+
 With `--promises`, it first times `get_order` for the first and the last order, with and without their promise dates.
 """
 
@@ -14,7 +17,7 @@ from datetime import timedelta
 
 import psycopg
 
-from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
+from benchmarks.flow import Case, _order_id, _place, _simulator, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.api.context import Context
 from orderwright.application.api.orders import get_order
@@ -29,6 +32,10 @@ from orderwright.entrypoints.bootstrap.web import api_backend
 from tests.kit.postgres.projections import catch_up
 
 TIMEOUT_S = 600.0
+CALL_THREADS = 16
+COMMITS_AFTER_DELIVERY = """
+    SELECT DISTINCT xmin::text FROM events WHERE position > (SELECT position FROM events WHERE type = 'StockReceived')
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +45,7 @@ class BackorderResult:
     per_s: float
     cost_us: tuple[float, float]
     worker_mb: float
+    commits: int
 
 
 def measure_backorders(case: Case, *, promises: bool = False) -> BackorderResult:
@@ -49,7 +57,8 @@ def measure_backorders(case: Case, *, promises: bool = False) -> BackorderResult
             numbers = range(first, min(first + 500, case.orders))
             orders = [_place(50 * number, runtime.storage.store()) for number in numbers]  # all of SKU0
             runtime.storage.store().append(orders)
-        worker = stack.enter_context(_worker(dsn, "", case))
+        gateway = stack.enter_context(_simulator(case.latency_ms)) if case.latency_ms is not None else ""
+        worker = stack.enter_context(_worker(dsn, gateway, case))
         runtime.messaging.wake_ups().send(("risk", _order_id(50 * number)) for number in range(case.orders))
         _wait_until_queued(dsn, case.orders)
         if promises:
@@ -59,8 +68,13 @@ def measure_backorders(case: Case, *, promises: bool = False) -> BackorderResult
         _wait_until_closed(dsn, case.orders)
         seconds = time.monotonic() - started
         worker_us, postgres_us = (used / case.orders * 1e6 for used in meter.used().values())
+        with psycopg.connect(dsn) as connection:
+            commits = connection.execute(COMMITS_AFTER_DELIVERY).rowcount
         return BackorderResult(
-            per_s=case.orders / seconds, cost_us=(worker_us, postgres_us), worker_mb=peak_mb(worker.pid)
+            per_s=case.orders / seconds,
+            cost_us=(worker_us, postgres_us),
+            worker_mb=peak_mb(worker.pid),
+            commits=commits,
         )
 
 
@@ -105,13 +119,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.backorders", description=__doc__)
     parser.add_argument("--orders", type=int, default=10_000)
     parser.add_argument("--promises", action="store_true")
+    parser.add_argument("--latency-ms", type=int)
     arguments = parser.parse_args()
-    case = Case(name="waiting", orders=arguments.orders)
+    threads = 0 if arguments.latency_ms is None else CALL_THREADS
+    case = Case(name="waiting", orders=arguments.orders, latency_ms=arguments.latency_ms, threads=threads)
     result = measure_backorders(case, promises=arguments.promises)
     new = measure(case).flow_per_s
     sys.stdout.write(
         f"{case.orders} backorders: {result.per_s:.0f} orders/s, {result.per_s / new:.2f}x in-stock ({new:.0f}/s),"
-        f" {result.worker_mb:.0f} MB\n"
+        f" {result.commits} commits, {result.worker_mb:.0f} MB\n"
     )
 
 

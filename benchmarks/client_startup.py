@@ -26,6 +26,7 @@ from benchmarks.resource_usage import cpu_seconds, peak_mb
 from benchmarks.submission import code_of, order_lines
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.servers.simulator import Simulator
+from tests.system.upgrade.releases import unpack
 
 ROOT = Path(__file__).parents[1]
 CLI = [sys.executable, "-m", "orderwright"]
@@ -118,8 +119,7 @@ def main() -> None:
     rounds = options.rounds + 1
     orders = list(order_lines(2 * rounds))
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as checkout:
-        archive = subprocess.check_output(["git", "archive", options.commit], cwd=ROOT)
-        subprocess.run(["tar", "--extract", "--directory", checkout], input=archive, check=True)
+        unpack(options.commit, Path(checkout))
         with installation(ROOT) as current, installation(Path(checkout)) as baseline:
             print(f"{'median':24}{'current':>10}{'baseline':>10}{'ratio':>8}")
             run = partial(compare, current, baseline)

@@ -22,7 +22,7 @@ from pathlib import Path
 from benchmarks.flow import TIMEOUT_S, _simulator
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 
-# Keep the bounds of Python calls about 4% above their counts, and lower a bound when its count falls. The totals of a
+# Keep the bounds of Python calls at most 4% above their counts, and lower a bound when its count falls. The totals of a
 # case can vary by a commit and two statements, so their bounds allow for three times that. Batch commits are exact.
 BOUNDS = {
     "lone order: Python calls": 3600,
