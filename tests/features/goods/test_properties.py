@@ -45,6 +45,7 @@ UNCHECKED_ACTIONS = actions_before("ship_checked")
 TOKEN_ACTIONS = actions_before("ship")
 REFUND_ACTIONS = actions_before("move_parcel")
 OLDER_PAPER_ACTIONS = actions_before("move_parcel", PAPER_ACTIONS)
+REPACKING_ACTIONS = ACTIONS | {"receive_delivery": 10, "pack": 25, "swap": 15, "add_or_remove": 10, "repack": 20}
 
 amount_due = edits.amount_due
 since_purchase = tracking._since_purchase
@@ -88,8 +89,19 @@ def test_a_history_that_found_a_bug_passes(seed):
 
 
 @pytest.mark.night
-def test_every_action_takes_effect():
-    without_effect = set(ACTIONS)
+def test_the_records_follow_a_repacked_box():
+    """With the usual weights, fewer than 1 in 100 histories repack a box."""
+    for seed in range(100):
+        model, violations = play(seed, REPACKING_ACTIONS)
+        assert not violations, "\n".join([*model.log, *violations])
+        if model.effects["repack"]:
+            return
+    pytest.fail("no history repacked a box")
+
+
+@pytest.mark.night
+def test_every_other_action_takes_effect():
+    without_effect = set(ACTIONS) - {"repack"}
     for seed in range(300):
         without_effect -= (+play(seed)[0].effects).keys()
         if not without_effect:
