@@ -110,6 +110,8 @@ def unknown_orders(run: Run) -> None:
     send_wakeups(run, ["NOBODY-1", "NOBODY-2"])
     run.submit(20)
     run.await_closed(1)
+    await_that(lambda: len(run.query("SELECT msg_id FROM pgmq.q_ow_dead")) >= len(STEPS), within_s=60)
+    run.query("DELETE FROM pgmq.q_ow_dead RETURNING msg_id")  # a later row's `orderwright run` would collect them
 
 
 @row("F58", "four relays run concurrently", group="pgmq", level="N")
