@@ -297,7 +297,7 @@ def finish_the_work(new, shop, sales):
         new.run(f"orders cancel {order} --reason customer")
     new.await_event("PickAccepted", "NO-LABEL", sales[-1])
     new.await_event("OrderClosed", *cancelled)
-    new.await_idle()
+    new.await_idle(blocked=BLOCKED_STEPS)
 
     assert sorted(parcel["order_id"] for parcel in new.query("parcels list --to-pull")) == cancelled
     for order in cancelled:
@@ -307,7 +307,7 @@ def finish_the_work(new, shop, sales):
     new.await_event("OrderClosed", *orders)
     new.await_event("Refunded", "REFUND-PENDING", "REFUND-PAUSED")
     await_that(lambda: {shop.state(sale) for sale in sales} == {"completed"})
-    new.await_idle()
+    new.await_idle(blocked=BLOCKED_STEPS)
     return orders
 
 
