@@ -21,6 +21,7 @@ from pydantic import SecretStr, ValidationError
 
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
+from orderwright.application.settings.secret_kinds import kind_function
 from orderwright.application.settings.shipping_settings import token_setting
 from orderwright.application.settings.shop_settings import SHOP_SECRETS
 from orderwright.application.settings.startup_settings import ALIASES, Settings
@@ -278,14 +279,16 @@ def _secret_files() -> dict[str, str]:
     return {f"{name}_file": name for name in secret if f"{name}_file" not in Settings.model_fields}
 
 
-def _from_secret_files(layer: dict[str, Any], origin: str, files: Mapping[str, str]) -> dict[str, FileText]:
+def _from_secret_files(
+    layer: dict[str, Any], origin: str, files: Mapping[str, str], *, nested_name: str = ""
+) -> dict[str, FileText]:
     """Remove the secrets' `<name>_file` entries from `layer` and return the file contents by setting name."""
     secrets = {}
     for name, field in files.items():
         if path := layer.pop(name, None):
             if field in layer:
                 raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
-            secrets[field] = FileText.read(Path(str(path)))
+            secrets[field] = FileText.read(Path(str(path)), kind_of=kind_function(nested_name or field))
     return secrets
 
 
@@ -328,7 +331,7 @@ def _add_secret(entry: dict[str, Any], field: str, setting: str, origin: str, en
     names = {field: PREFIX + setting.upper(), f"{field}_file": f"{PREFIX}{setting.upper()}_FILE"}
     from_file = {key: entry.pop(key) for key in names if key in entry}
     layer = {key: environment[name] for key, name in names.items() if environment.get(name)} or from_file
-    secrets = _from_secret_files(layer, origin, {f"{field}_file": field})
+    secrets = _from_secret_files(layer, origin, {f"{field}_file": field}, nested_name=setting)
     entry |= {key: _wrap_secret(secret) for key, secret in (layer | secrets).items()}
 
 

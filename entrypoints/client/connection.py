@@ -63,7 +63,7 @@ def _load_settings(flags: dict[str, str | None]) -> "Settings":
 def _http(url: str, token: str) -> Callable[[], "HttpTransport"]:
     from orderwright.entrypoints.client.http_transport import HttpTransport
 
-    return lambda: HttpTransport(url, token.strip())
+    return lambda: HttpTransport(url, token)
 
 
 def _postgres(settings: "Settings", actor: str) -> Callable[[], "PostgresTransport"]:

@@ -15,6 +15,7 @@ from orderwright.application.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
 from orderwright.application.diagnostics.trace_context import trace_headers
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
 from orderwright.domain.id_encoding import encode_id
 
@@ -32,6 +33,8 @@ class HttpTransport:
     """
 
     def __init__(self, url: str, token: str) -> None:
+        self._token = token
+        token = token.strip()
         if not (token and token.isascii() and token.isprintable()):
             raise Misconfigured(
                 "the HTTP API needs a token: create one with `orderwright tokens create` and pass it as token=..."
@@ -42,7 +45,6 @@ class HttpTransport:
             self._single_use_pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
         except HTTPError:
             raise Misconfigured("the API URL is invalid; write it like https://orders.example.com") from None
-        self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
     def connect(self, timeout: float) -> None:
         """Do nothing. The first call opens a connection."""
@@ -66,7 +68,8 @@ class HttpTransport:
     def _send(self, operation: Operation, request: Request, key: str, deadline: float) -> urllib3.BaseHTTPResponse:
         parameters = dict(request.parameters)
         path = operation.path.format_map({name: encode_id(parameters.pop(name)) for name in operation.path_names})
-        headers = self._headers | trace_headers() | ({"Idempotency-Key": key} if key else {})
+        headers = {"Authorization": f"Bearer {reload_secret(self._token).strip()}", "Content-Type": "application/json"}
+        headers |= trace_headers() | ({"Idempotency-Key": key} if key else {})
 
         def send(*, reuse: bool) -> urllib3.BaseHTTPResponse:
             return (self._pool if reuse else self._single_use_pool).urlopen(

@@ -19,6 +19,7 @@ from urllib3.exceptions import TimeoutError as Timeout
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.settings_store import AccessRefused
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig
@@ -162,7 +163,7 @@ class Transport:
             return
         if self._login_error and time.monotonic() < self._next_login_at:
             raise AccessFailed(self._login_error.cause, self._login_error.remedy)
-        body = {"name": user, "password": password}
+        body = {"name": user, "password": reload_secret(password or "")}
         endpoint = self._config.endpoints[self._preferred]
         try:
             reply = self._exchange(endpoint, "/v3/auth/authenticate", body, ATTEMPT_TIMEOUT_S)

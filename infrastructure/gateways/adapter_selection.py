@@ -6,6 +6,7 @@ from typing import Any
 
 from pydantic import SecretStr
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.providers import Service
 from orderwright.application.ports.shipping_labels import CarrierShipments
@@ -198,10 +199,15 @@ class Services:
             raise Misconfigured(
                 f"neither `gateway_url` nor `{service}_service` is set: set one of them to the service's URL"
             )
-        headers = auth_headers(self._settings) or {}
+        headers = {}
         if self._is_live and providers.must_be_real(service, self._settings):
             headers["orderwright-live"] = "true"  # a simulator that started after this process refuses such requests
-        pool = ConnectionPool(url, threads=MAX_CONNECTIONS, deadline_s=self._settings.call_deadline_s, headers=headers)
+        pool = ConnectionPool(
+            url,
+            threads=MAX_CONNECTIONS,
+            deadline_s=self._settings.call_deadline_s,
+            headers=lambda: (auth_headers(self._settings) or {}) | headers,
+        )
         self._exit_stack.callback(pool.close)
         self.cooperative_services.add(service)
         self.max_concurrency[service] = HTTP_MAX_CONCURRENCY
@@ -211,7 +217,7 @@ class Services:
 def auth_headers(settings: Settings) -> dict[str, str] | None:
     """Return the Authorization header for services that implement the Orderwright HTTP protocol."""
     token = settings.service_token
-    return {"authorization": f"Bearer {token.get_secret_value()}"} if token else None
+    return {"authorization": f"Bearer {reload_secret(token.get_secret_value())}"} if token else None
 
 
 def require_payment_sync(provider: ProviderDescription, gateway: object, settings: Settings) -> None:

@@ -8,7 +8,7 @@ Each external service has its own pool, so a slow service cannot use up the conn
 
 import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 from urllib.parse import urlsplit
@@ -42,8 +42,9 @@ INSECURE = "http+insecure"
 class ConnectionPool:
     """Thread-safe pool of at most `threads` connections. `deadline_s` limits the total duration of each call.
 
-    `headers` are sent with every request and never logged, because they may contain secrets. `content_type` applies to
-    request bodies. For `until_close`, see `Connection.exchange`.
+    `headers` are sent with every request and never logged, because they may contain secrets. If it is a function, the
+    pool calls it for each request, so that a credential can change. `content_type` applies to request bodies. For
+    `until_close`, see `Connection.exchange`.
     """
 
     def __init__(  # noqa: PLR0913 - the service-specific options have defaults
@@ -53,7 +54,7 @@ class ConnectionPool:
         threads: int,
         deadline_s: float,
         tls: ssl.SSLContext | None = None,
-        headers: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | Callable[[], Mapping[str, str]] | None = None,
         content_type: str = "application/json",
         until_close: bool = False,
     ) -> None:
@@ -61,7 +62,8 @@ class ConnectionPool:
         self._endpoint, self._prefix = _endpoint(base_url, tls)
         self._name = self._endpoint.authority
         self._deadline_s = deadline_s
-        self._headers = _format_headers(headers or {})
+        self._headers = headers if callable(headers) else lambda: headers or {}
+        _format_headers(self._headers())  # reports an invalid header at startup
         self._content_type = content_type
         self._slots = BoundedSemaphore(threads)
         self._lock = Lock()
@@ -93,7 +95,7 @@ class ConnectionPool:
             extra += f"traceparent: {traceparent}\r\n"
         return (
             f"{method} {self._prefix}{path} HTTP/1.1\r\nhost: {self._name}\r\naccept: application/json\r\n"
-            f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{self._headers}{extra}\r\n"
+            f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{_format_headers(self._headers())}{extra}\r\n"
         ).encode("ascii")
 
     def _exchange(self, request: bytes, *, repeatable: bool = False) -> HttpResponse:

@@ -9,6 +9,7 @@ from uuid import uuid4
 import orjson
 from pydantic import BaseModel, JsonValue, ValidationError
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import InsufficientFunds, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.shipping import LabelDocument, LabelMediaType
 from orderwright.infrastructure.gateways.connection import HttpResponse
@@ -45,10 +46,9 @@ class Client:
         self._mode = {"EZTK": "test", "EZAK": "live"}.get(api_key[:4], "")
         self._origin = urlsplit(base_url)[:2]
         self._timeout_s = timeout_s
-        credentials = b64encode(f"{api_key}:".encode())
-        self._secrets = (credentials, api_key.encode())
-        headers = {"authorization": f"Basic {credentials.decode()}"}
-        self._pool = ConnectionPool(base_url, threads=connections, deadline_s=timeout_s, headers=headers)
+        self._api_key = api_key
+        self._secrets: tuple[bytes, ...] = ()
+        self._pool = ConnectionPool(base_url, threads=connections, deadline_s=timeout_s, headers=self._headers)
 
     def get(self, path: str, model: type[M]) -> M:
         return parse(self._pool.get(f"/v2{path}"), model, self._secrets)
@@ -80,6 +80,14 @@ class Client:
 
     def close(self) -> None:
         self._pool.close()
+
+    def _headers(self) -> dict[str, str]:
+        """Authenticate with the current key. Remember each key, so that `parse` can redact it from errors."""
+        api_key = reload_secret(self._api_key).encode()
+        credentials = b64encode(api_key + b":")
+        if credentials not in self._secrets:
+            self._secrets = (credentials, api_key, *self._secrets)
+        return {"authorization": f"Basic {credentials.decode()}"}
 
 
 def parse(response: HttpResponse, model: type[M], secrets: tuple[bytes, ...] = ()) -> M:

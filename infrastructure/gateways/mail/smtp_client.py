@@ -24,13 +24,14 @@ import socket
 import ssl
 from base64 import b64encode
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from select import POLLIN, poll
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 from typing import Literal
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import Refused
@@ -230,6 +231,7 @@ class SmtpPool:
 
 def open_session(server: MailServer, limit: Deadline) -> Session:
     """Connect, then negotiate TLS and log in as configured."""
+    server = replace(server, password=reload_secret(server.password))
     client = smtplib.SMTP(local_hostname=server.client)
     try:
         sock = _connect(client, server, limit)

@@ -1,6 +1,6 @@
 """Low-level Stripe API client. It sends form-encoded requests, parses the responses and never retries.
 
-The client passes the Stripe secret key to its connection pool as an HTTP header and keeps no other copy.
+The client rereads a secret key from a file for each request, and uses it only in the Authorization header.
 
 When a request fails, the exception type tells the worker whether a retry is allowed and whether Stripe may have
 executed the request. See /error-low-level, /api/idempotent_requests and /rate-limits.
@@ -16,6 +16,7 @@ from uuid import uuid4
 
 from pydantic import BaseModel, ValidationError
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import Incident, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
@@ -73,7 +74,7 @@ class Client:
             base_url,
             threads=threads,
             deadline_s=deadline_s,
-            headers={"authorization": f"Bearer {secret_key}", "stripe-version": VERSION},
+            headers=lambda: {"authorization": f"Bearer {reload_secret(secret_key)}", "stripe-version": VERSION},
             content_type="application/x-www-form-urlencoded",
         )
 
