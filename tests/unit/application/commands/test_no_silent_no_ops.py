@@ -1,6 +1,7 @@
 """A command with other data than the stored data is applied or refused. It never succeeds without an effect.
 
-Every command has a row, and every field of a command has a second value in its row.
+Every command has a row, and every field of a command has a second value in its row. The same rows check that every
+command encrypts its free text.
 """
 
 import inspect
@@ -34,6 +35,7 @@ MOVED = structs.replace(ADDRESS, street="2 Test Street")
 CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
 LID = c.NewLine(sku="lid", quantity=1, amount=700)
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
+PRIVATE_TEXT = "the key is under the doormat"
 INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
@@ -357,6 +359,16 @@ def explanations(command):
     return {name: values[name] for name in names}
 
 
+def free_texts(command):
+    """Return `PRIVATE_TEXT` for each field in which a person can write about an order's customer."""
+    if not isinstance(command, OrderCommand):
+        return {}
+    names = [item.name for item in fields(command) if item.name.endswith(("note", "message", "comment", "text"))]
+    if getattr(command, "refused", None):
+        names.append("refused")
+    return dict.fromkeys(names, PRIVATE_TEXT)
+
+
 def with_generated_ids(command, shop):
     if isinstance(command, c.RecordRefundBounced):
         [share] = shop.view("o1").payment.refunds[1].shares.values()
@@ -383,6 +395,21 @@ def test_other_data_is_applied_or_refused(shop, row):
         for name, value in explanations(command).items():
             result = repeat(key, **{name: value})
             assert result.status in {"applied", "too_late"} or name in result.notice, (key, name)
+
+
+@pytest.mark.parametrize(
+    "row", [row for row in ROWS if free_texts(row.command)], ids=lambda row: type(row.command).__name__
+)
+def test_free_text_is_stored_only_encrypted(shop, row):
+    """An erasure destroys the customer's key, so text that `decide` does not pass to `context.encrypt` would remain."""
+    row.prepare(shop)
+    command = replace(with_generated_ids(row.command, shop), **free_texts(row.command))
+    appended = []
+    append = shop.store.append
+    shop.store.append = lambda requests, **options: appended.extend(requests) or append(requests, **options)
+    assert shop.handler.execute(command, actor="staff").applied
+    assert appended
+    assert PRIVATE_TEXT not in repr(appended)
 
 
 def test_every_command_and_each_of_its_fields_has_a_row():
