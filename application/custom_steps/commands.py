@@ -1,21 +1,32 @@
-"""Commands that end the wait of a custom step, skip the step, or run it again."""
+"""Commands that add a custom step to an order, end its wait, skip it, or run it again."""
 
 from dataclasses import dataclass
 from typing import Any
 
+from orderwright.application import submission
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.result import TooLate
 from orderwright.application.commands.validation import positive, required_note
-from orderwright.application.custom_steps.definition import encode_data
-from orderwright.domain.custom_steps.events import CustomStepSignaled, CustomStepWithdrawn
-from orderwright.domain.errors import CommandRefused
+from orderwright.application.custom_steps.definition import CustomStep, encode_data, planned
+from orderwright.application.custom_steps.queries import has_step, lacks_step
+from orderwright.domain.custom_steps.events import CustomStepSignaled, CustomStepsPlanned, CustomStepWithdrawn
+from orderwright.domain.errors import CommandRefused, ConditionFailed
 from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import signals
-from orderwright.domain.process.custom_steps.progress import is_undoing, tasks
+from orderwright.domain.process.custom_steps.progress import (
+    Task,
+    awaits_planning,
+    blocks,
+    has_passed,
+    is_undoing,
+    tasks,
+)
 from orderwright.domain.process.custom_steps.steps import record
+from orderwright.domain.process.shipping.goods_checks import printing_notice
+from orderwright.domain.process.shipping.printouts import is_on_paper
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,7 +41,7 @@ class _StepCommand(OrderCommand):
         return {} if self.parcel is None else {"parcel": positive(self.parcel, "parcel")}
 
     def notice(self, after: OrderView) -> str:
-        if any(step.name == self.name for step in after.process.custom_steps.planned):
+        if has_step(after, self.name):
             return ""
         return f"the order has no step named {self.name} so far; the command takes effect only if the order gets one"
 
@@ -190,18 +201,97 @@ class RetryStep(_StepCommand):
         name: The step's name.
         parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
         step_key: The key of the run. It replaces `parcel`, and the command is `too_late` after a later run has begun.
+        note: The reason, stored in the order's history.
     """
 
     operation = "retry_step"
     records = (CustomStepWithdrawn,)
 
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return super().validate() | {"note": submission.parse_note(self.note)}
+
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         parcel = self._parcel(view)
         self._require_current(view, parcel)
-        return record(view, signals.retry(view, self.name, parcel, by=context.actor, at=context.now))
+        task = self._task(view, parcel)
+        note = context.encrypt(view, self.note)
+        return record(view, signals.run_again(view, task, by=context.actor, note=note, at=context.now))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         return self._is_subject_of(earlier.find(CustomStepWithdrawn)[0], earlier.before)
+
+    def _task(self, view: OrderView, parcel: int) -> Task:
+        return signals.task_to_retry(view, self.name, parcel)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepeatStep(RetryStep):
+    """Undo a custom step that is done or skipped, and run it again with a new key. `note` is required.
+
+    Unshipped parcels wait for the new run. Later steps that have used the old run's data are not repeated.
+    """
+
+    operation = "repeat_step"
+
+    def validate(self) -> dict[str, object]:
+        return super().validate() | {"note": required_note(self.note)}
+
+    def notice(self, after: OrderView) -> str:
+        return _printed_parcels_notice(after)
+
+    def _task(self, view: OrderView, parcel: int) -> Task:
+        task = signals.task_to_repeat(view, self.name, parcel)
+        if reason := signals.unrepeatable_reason(view, task):
+            raise TooLate(reason)
+        return task
+
+
+@dataclass(frozen=True, kw_only=True)
+class AddStep(OrderCommand):
+    """Add a step to an order that was planned without it, if its `when` applies to the order as it is now."""
+
+    operation = "add_step"
+    records = (CustomStepsPlanned,)
+
+    step: CustomStep
+    note: str
+
+    def validate(self) -> dict[str, object]:
+        return {"note": required_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        step = self.step
+        if has_step(view, step.name):
+            return ()
+        if has_passed(view, step.before):
+            raise TooLate(f"the order is cancelled or has passed the point `{step.before}`")
+        if awaits_planning(view):
+            raise CommandRefused("the order awaits its risk check, at which the worker adds the steps")
+        try:
+            applies = lacks_step(view, step, lambda: context.key_store)
+        except ConditionFailed as error:
+            raise CommandRefused(str(error)) from error
+        if not applies:
+            raise CommandRefused(f"`when` of the step {step.name} does not select this order")
+        note = context.encrypt(view, self.note)
+        return record(view, CustomStepsPlanned(steps=(planned(step),), by=context.actor, note=note, at=context.now))
+
+    def notice(self, after: OrderView) -> str:
+        return _printed_parcels_notice(after)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return earlier.find(CustomStepsPlanned)[0].steps[0].name == self.step.name
+
+
+def _printed_parcels_notice(view: OrderView) -> str:
+    """Name the parcels that a step stops, but that staff could still ship from a printout."""
+    return "; ".join(
+        printing_notice(parcel, number)
+        for number, parcel in view.unshipped_parcels().items()
+        if is_on_paper(parcel) and blocks(view, "dispatch", number)
+    )
 
 
 def _has_text(stored: Note, text: str, context: CommandContext) -> bool:

@@ -54,7 +54,7 @@ class CustomStep:
     Each function can be `async def`.
 
     Args:
-        name: Identifies the step in stored orders. An incompatible change needs a new name.
+        name: Identifies the step in stored orders. Keep a step of this name until those orders are closed.
         before: The point: `authorize`, `allocate`, `dispatch` (for each parcel, before its label) or `close`.
         run: A function `(order, key)` that returns a `StepResult`, or a URL. Every attempt gets the same key, and the
             call must be idempotent by it. After an exception, the worker retries. Without `run`, the step only waits,

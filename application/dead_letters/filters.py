@@ -29,6 +29,9 @@ _TIME_FIELDS = ("since", "until")
 _SUBSTRING_FIELDS = ("reason", "order", "queue", "cause")
 MAX_LENGTH = 2_000
 
+Fields = Mapping[str, Callable[[str], object]]
+"""The function that parses a value, by field name."""
+
 
 class BadFilter(CommandRefused):
     """An invalid filter term, named by `field`."""
@@ -38,12 +41,17 @@ def parse_filter(
     text: str, *, now: datetime, state: DeadLetterState | None = DeadLetterState.OPEN, zone: tzinfo = UTC
 ) -> Filter:
     """Parse a filter. `state` applies unless `text` selects by state or ID. Raises `BadFilter`."""
-    terms = [_term(word, now, zone) for word in _split_terms(text)]
+    terms = parse_terms(text, _PARSERS, now=now, zone=zone)
     has_state = any(term.field == "state" for term in terms)
     terms = [term for term in terms if not (term.field == "state" and ANY in term.values)]
     if not has_state and state is not None and not any(term.field == "id" for term in terms):
         terms.append(FilterTerm("state", (state.value,)))
     return Filter(tuple(terms))
+
+
+def parse_terms(text: str, fields: Fields, *, now: datetime, zone: tzinfo) -> list[FilterTerm]:
+    """Parse a filter that has these fields. Raises `BadFilter`."""
+    return [_term(word, fields, now, zone) for word in _split_terms(text)]
 
 
 def _split_terms(text: str) -> list[str]:
@@ -64,22 +72,22 @@ def _split_terms(text: str) -> list[str]:
     return words
 
 
-def _term(word: str, now: datetime, zone: tzinfo) -> FilterTerm:
+def _term(word: str, fields: Fields, now: datetime, zone: tzinfo) -> FilterTerm:
     match = _TERM.fullmatch(word)
     if match is None:
         raise BadFilter(f"{word[:40]!a} is not a valid term; write field=value, as in step=capture", field="filter")
     name, operator, text = match.groups()
     try:
-        return _condition(name, operator, text, now, zone)
+        return _condition(name, operator, text, fields, now, zone)
     except CommandRefused as error:
         raise BadFilter(error.reason, field=name[:40]) from None
 
 
-def _condition(name: str, operator: str, text: str, now: datetime, zone: tzinfo) -> FilterTerm:
-    parse = _PARSERS.get(name)
+def _condition(name: str, operator: str, text: str, fields: Fields, now: datetime, zone: tzinfo) -> FilterTerm:
+    parse = fields.get(name)
     if parse is None:
-        matches = get_close_matches(name, _PARSERS, n=1)
-        hint = f"; did you mean {matches[0]}?" if matches else f"; valid fields are {', '.join(_PARSERS)}"
+        matches = get_close_matches(name, fields, n=1)
+        hint = f"; did you mean {matches[0]}?" if matches else f"; valid fields are {', '.join(fields)}"
         raise CommandRefused(f"unknown field{hint}")
     if not text:
         raise CommandRefused(f"has no value; write {name}=VALUE")
@@ -89,16 +97,15 @@ def _condition(name: str, operator: str, text: str, now: datetime, zone: tzinfo)
         return FilterTerm(name, (parse_time(text, zone, now=now),))
     is_substring = operator.endswith("~")
     if is_substring and name not in _SUBSTRING_FIELDS:
-        raise CommandRefused(
-            f"supports only = and !=; substring matching with ~ works on {', '.join(_SUBSTRING_FIELDS)}"
-        )
+        searchable = ", ".join(field for field in _SUBSTRING_FIELDS if field in fields)
+        raise CommandRefused(f"supports only = and !=; substring matching with ~ works on {searchable}")
     if is_substring:
         parse = _order_substring if name == "order" else str
     values = tuple(parse(part) for part in text.split(",") if part)
     return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
 
 
-def _one_of(*choices: str) -> Callable[[str], str]:
+def one_of(*choices: str) -> Callable[[str], str]:
     def parse(text: str) -> str:
         if text not in choices:
             matches = get_close_matches(text, choices, n=1)
@@ -137,16 +144,18 @@ def _order_substring(text: str) -> str:
     return id_encoding.encode_fragment(normalize("NFC", text))
 
 
-_PARSERS: Mapping[str, Callable[[str], object]] = {
-    "step": _one_of(*(step.value for step in Step)),
+_PARSERS: Fields = {
+    "step": one_of(*(step.value for step in Step)),
     "order": _order,
-    "state": _one_of(*(state.value for state in DeadLetterState), ANY),
+    "state": one_of(*(state.value for state in DeadLetterState), ANY),
     "group": _group,
     "reason": _text,
     "cause": _text,
-    "kind": _one_of("run", "message"),
+    "kind": one_of("run", "message"),
     "queue": _text,
     "id": _number,
     "since": _text,
     "until": _text,
 }
+SHARED_FIELDS: Fields = {name: _PARSERS[name] for name in ("order", *_TIME_FIELDS)}
+"""The fields that the filters for custom steps have too."""

@@ -3,20 +3,22 @@
 An order is stuck if a job that it needs is missing from the job queue. By default, the check examines only unfinished
 orders that have no job in the queue. A full scan reads the events of every order, so it also finds orders that lack
 only some of their jobs. An open order can also get stuck if one of its custom steps no longer exists in the code.
+The same check reports the open orders that were planned without a step that exists now.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 
 from orderwright.application.custom_steps.definition import CustomStep, load_steps
-from orderwright.application.custom_steps.queries import open_orders
+from orderwright.application.custom_steps.queries import lacks_step, open_orders
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders
 from orderwright.application.feed.reader import Progress
+from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
-from orderwright.domain.errors import Misconfigured
+from orderwright.domain.errors import ConditionFailed, Misconfigured
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.process import OrderView, Policy
 
@@ -51,7 +53,9 @@ def audit_all(
         yield Finding.ok("audit", "no jobs are missing from the job queue", promise="P3")
 
 
-def check_custom_steps(store: EventReader, diagnosis: OrderDiagnosis, paths: Sequence[str]) -> Iterator[Finding]:
+def check_custom_steps(
+    store: EventReader, diagnosis: OrderDiagnosis, paths: Sequence[str], keys: Callable[[], KeyStore]
+) -> Iterator[Finding]:
     """Compare the steps of open orders with those that `paths`, the setting `custom_steps`, names."""
     try:
         steps = load_steps(paths)
@@ -59,16 +63,44 @@ def check_custom_steps(store: EventReader, diagnosis: OrderDiagnosis, paths: Seq
         fix = "correct the setting, or run this command where the workers' code is installed"
         yield Finding.warn("custom steps", str(error), fix=fix)
         return
-    orders = open_orders(store, diagnosis.orders_with_custom_steps)
-    missing = Counter(name for view in orders for name in _missing_functions(view, steps))
+    missing = Counter[str]()
+    unplanned = Counter[str]()
+    undecided = Counter[str]()
+    for view in open_orders(store, diagnosis.open_orders if steps else diagnosis.orders_with_custom_steps):
+        missing.update(_missing_functions(view, steps))
+        for step in steps.values():
+            try:
+                if lacks_step(view, step, keys):
+                    unplanned[step.name] += 1
+            except (ConditionFailed, Misconfigured):  # the latter if this process lacks the master key
+                undecided[step.name] += 1
     if missing:
-        listed = ", ".join(f"{name} ({count} open order(s))" for name, count in sorted(missing.items()))
         fix = (
             "keep a step in the setting custom_steps until its orders are closed; `when=lambda order: False` retires it"
         )
-        yield Finding.warn("custom steps", f"orders may need code that no longer exists: {listed}", fix=fix)
-    elif steps:
+        yield Finding.warn("custom steps", f"orders may need code that no longer exists: {_counts(missing)}", fix=fix)
+    if unplanned or undecided:
+        yield _unplanned_steps(unplanned, undecided)
+    elif steps and not missing:
         yield Finding.ok("custom steps", ", ".join(steps))
+
+
+def _unplanned_steps(unplanned: Counter[str], undecided: Counter[str]) -> Finding:
+    problems = {
+        "orders were planned without a step, and will continue without it": unplanned,
+        "orders may lack a step whose `when` could not be evaluated": undecided,
+    }
+    why = "; ".join(f"{problem}: {_counts(orders)}" for problem, orders in problems.items() if orders)
+    fix = (
+        f"list them with `orderwright steps add --all-matching step={min(unplanned or undecided)} --reason REASON "
+        "--dry-run`, and omit --dry-run to add the step; if they do not need it, for example because it replaces a "
+        "step that they have, exclude them in its `when`"
+    )
+    return Finding.warn("custom steps", why, fix=fix)
+
+
+def _counts(orders_by_step: Counter[str]) -> str:
+    return ", ".join(f"{name} ({count} open order(s))" for name, count in sorted(orders_by_step.items()))
 
 
 def _missing_functions(view: OrderView, steps: Mapping[str, CustomStep]) -> Iterator[str]:

@@ -29,11 +29,18 @@ class PlannedStep(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=Fals
     on_timeout: TimeoutAction = "hold"
 
 
-class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True):
-    """These custom steps apply to the order, in addition to any that were planned earlier."""
+class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """These custom steps apply to the order, in addition to any that were planned earlier.
+
+    If an operator added the step, `by` names the operator, and `note` is the reason.
+    """
+
+    SCHEMA = 2
 
     steps: tuple[PlannedStep, ...]
     at: datetime
+    by: str = ""
+    note: Note = ""
 
     def _summary(self) -> str:
         return ", ".join(f"{step.name} before {step.before}" for step in self.steps)
@@ -121,7 +128,12 @@ class CustomStepTimedOut(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 
 
 class CustomStepWithdrawn(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """A started custom step no longer applies. Unless `cause` is `cancelled`, it starts again with a new key."""
+    """A started custom step no longer applies. Unless `cause` is `cancelled`, it starts again with a new key.
+
+    The cause is `retried` if an operator retried the step or repeated a finished one. `note` is the operator's reason.
+    """
+
+    SCHEMA = 2
 
     name: str
     parcel: int
@@ -129,6 +141,7 @@ class CustomStepWithdrawn(TimelineEvent, frozen=True, kw_only=True, omit_default
     cause: WithdrawalCause
     needs_undo: bool
     by: str = ""
+    note: Note = ""
 
     def _summary(self) -> str:
         cause = {"cancelled": "a cancellation", "changed": "a change of the order", "retried": "a retry"}[self.cause]

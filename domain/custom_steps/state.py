@@ -19,6 +19,7 @@ class Run(Struct, frozen=True, kw_only=True):
     - `calling`: the call has started, and its result is not recorded. A signal can end the run before that.
     - `signaled_early`: the run was reported as done before it started, so it makes its call but does not wait.
     - `repeats`: another run follows the undo.
+    - `must_rerun`: an operator had a finished run undone, so the next one starts even if its parcel leaves meanwhile.
     - `undo_skipped`: the undo is not called again, but a call may still be in progress.
     - `reason`, `refusal`: why the call refused the order, and why a signal did. The latter is encrypted.
     - `data`: the JSON that the call returned or that a signal reported.
@@ -31,6 +32,7 @@ class Run(Struct, frozen=True, kw_only=True):
     calling: bool = False
     signaled_early: bool = False
     repeats: bool = False
+    must_rerun: bool = False
     undo_skipped: bool = False
     reason: str = ""
     refusal: Note = ""
@@ -86,6 +88,8 @@ def _evolve_run(run: Run, event: events.RunEvent) -> Run:  # noqa: PLR0911 - one
         case events.CustomStepTimedOut():
             return replace(run, status="skipped" if event.action == "continue" else "timed_out")
         case events.CustomStepWithdrawn():
+            if event.cause == "retried" and event.needs_undo and run.status in {"done", "skipped"}:
+                run = replace(run, must_rerun=True)
             run = replace(run, status="undoing", calling=False, repeats=event.cause != "cancelled")
             return run if event.needs_undo else _after_undo(run)
         case events.CustomStepUndone():
@@ -120,5 +124,5 @@ def _apply_signal(run: Run, event: events.CustomStepSignaled) -> Run:
 def _after_undo(run: Run) -> Run:
     """End a withdrawn run, and plan the next one if the step repeats."""
     if run.repeats:
-        return Run(number=run.number + 1)
+        return Run(number=run.number + 1, must_rerun=run.must_rerun)
     return replace(run, status="cancelled", undo_skipped=False)

@@ -135,7 +135,7 @@ def health_checks(
                 verify_all=verify_all,
             ),
             "custom steps": lambda: stuck_orders.check_custom_steps(
-                storage.store(), storage.diagnosis(), settings.custom_steps
+                storage.store(), storage.diagnosis(), settings.custom_steps, storage.key_store
             ),
             shop_code.CHECK: lambda: shop_code.examine(storage.diagnosis().shop_code()),
             "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),

@@ -41,6 +41,7 @@ WRITE_OPTIONS = {"key": Key, **KEYLESS_WRITE_OPTIONS}
 MAX_MESSAGES = 20
 
 SENTENCES = {
+    "add_step": "the step {was} added",
     "address": "the shipping address {was} changed",
     "adjust": "the stock {was} adjusted",
     "bounced": "{refund} {was} recorded as failed",
@@ -65,6 +66,7 @@ SENTENCES = {
     "receive": "the delivery {was} recorded",
     "refund": "{refund} {was} approved",
     "release": "the hold {was} released",
+    "repeat_step": "a new run of the step {was} requested",
     "replacement-resolve": "the cancelled replacement {was} settled",
     "resend": "the email {was} queued again",
     "retry_step": "a retry of the step {was} requested",

@@ -143,6 +143,12 @@ class HealthQueries:
         rows = self._rows("orders_without_jobs", {"stages": list(OPEN_STAGES), "limit": limit})
         return [order_id for (order_id,) in rows]
 
+    def open_orders(self, after: str, limit: int) -> list[str]:
+        """Return the IDs above `after` of the orders that may be open, including those that the projector has not read."""
+        self._refill.require("order_summary")
+        rows = self._rows("open_orders", {"stages": list(OPEN_STAGES), "after": after, "limit": limit})
+        return [order_id for (order_id,) in rows]
+
     def orders_with_custom_steps(self, after: str, limit: int) -> list[str]:
         """Return the IDs above `after` of the open orders that have custom steps, as far as the projector has read."""
         self._refill.require("order_summary")

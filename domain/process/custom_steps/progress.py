@@ -48,7 +48,7 @@ def tasks(view: OrderView) -> Iterator[Task]:
         parcels = physical_parcels(view) if step.before == "dispatch" else [0]
         for parcel in parcels:
             task = Task(step, position, parcel, steps.run(step.name, parcel))
-            if task.run.started or not (view.order.closed or is_cancelled(view, parcel) or _has_left(view, parcel)):
+            if task.run.started or not _has_ended(view, task):
                 yield task
 
 
@@ -158,6 +158,38 @@ def unrepeatable_step(view: OrderView) -> str:
     return names[0] if names and _has_shipped_goods(view) else ""
 
 
+def has_passed(view: OrderView, point: Point) -> bool:
+    """Return whether it is too late to add a step at this point, for all of the order's units.
+
+    A parcel that is being picked has not passed `dispatch`, because an unfinished step cancels its pick.
+    """
+    order = view.order
+    if order.is_ending() or is_cancelled(view, 0):
+        return True
+    match point:
+        case "authorize":
+            return bool(view.payment.authorized or view.payment.open or order.plans)
+        case "allocate":
+            return not order.to_plan()
+        case "dispatch":
+            physical_lines = {line.number for line in view.placed.lines if not line.digital}
+            if any(units.line in physical_lines for units in order.to_plan()):
+                return False
+            return all(is_cancelled(view, number) or may_have_left(view, number) for number in physical_parcels(view))
+        case "close":
+            return False
+
+
+def may_have_left(view: OrderView, parcel: int) -> bool:
+    """Return whether the parcel has shipped or can no longer be stopped."""
+    return _has_left(view, parcel) or view.fulfillments[parcel].open == "hand_over"
+
+
+def awaits_planning(view: OrderView) -> bool:
+    """Return whether a risk check is still to come, at which the worker plans the steps."""
+    return view.order.risk is None and view.has_unshipped_goods()
+
+
 def dependency_name(step_name: str) -> str:
     """Return the name of a custom step's circuit breaker and call pool."""
     return f"step:{step_name}"
@@ -185,6 +217,12 @@ def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool
         if is_timed and run.started and run.started.deadline:
             key = job_key(view.order_id, task.job(Step.EXPIRE))
             yield DesiredJob(key, run.started.deadline)
+
+
+def _has_ended(view: OrderView, task: Task) -> bool:
+    if view.order.closed or is_cancelled(view, task.parcel):
+        return True
+    return _has_left(view, task.parcel) and not task.run.must_rerun
 
 
 def _has_left(view: OrderView, parcel: int) -> bool:
@@ -252,7 +290,7 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool, has_owed_surplus
     is_changing = order.cancelling or (order.editing and not surcharge_awaits_step)
     if order.holds or is_changing or payment.needs_sync() or has_owed_surplus:
         return False
-    if order.risk is None and view.has_unshipped_goods():
+    if awaits_planning(view):
         return False
     # A step before `allocate` follows the authorization, unless the order is already past that point.
     return point != "allocate" or payment.authorized is not None or order.plans > 0

@@ -5,6 +5,7 @@ from datetime import datetime
 from orderwright.domain.custom_steps.events import CustomStepWithdrawn
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.errors import CommandRefused, NotFound
+from orderwright.domain.personal import Note
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import Task
@@ -68,13 +69,48 @@ def outcome_of(run: Run) -> str:
     return "done" if run.signaled_early and run.status in {"planned", "running"} else run.status
 
 
-def retry(view: OrderView, name: str, parcel: int, *, by: str, at: datetime) -> CustomStepWithdrawn:
-    """Withdraw a refused or timed-out run, so that the step runs again."""
+def task_to_retry(view: OrderView, name: str, parcel: int) -> Task:
     task = find_task(view, name, parcel)
     if task is None or task.run.status not in {"refused", "timed_out"}:
         status = view.process.custom_steps.run(name, parcel).status
-        raise CommandRefused(f"only a refused or timed-out step can run again, and the status of {name} is {status}")
+        advice = "; use `orderwright steps repeat`" if status in {"done", "skipped"} else ""
+        if task and progress.has_failed(view, task):
+            raise CommandRefused(f"the step {name} has failed with an error; use `orderwright dlq retry`")
+        raise CommandRefused(
+            f"only a refused or timed-out step can run again, and the status of {name} is {status}{advice}"
+        )
+    return task
+
+
+def task_to_repeat(view: OrderView, name: str, parcel: int) -> Task:
+    task = find_task(view, name, parcel)
+    if task is None or task.run.status not in {"done", "skipped"}:
+        raise CommandRefused(f"only a step that is done or skipped can be repeated, and {name} is not finished")
+    return task
+
+
+def unrepeatable_reason(view: OrderView, task: Task) -> str:
+    """Return why it is too late to repeat a finished step, or an empty string."""
+    if view.order.closed:
+        return "the order is closed"
+    if task.parcel:
+        return "the parcel has shipped" if progress.may_have_left(view, task.parcel) else ""
+    has_shipped = any(progress.may_have_left(view, number) for number in progress.physical_parcels(view))
+    if has_shipped and _needs_undo(task) and task.step.before != "close":
+        return "goods have shipped, so the step can no longer be undone"
+    return ""
+
+
+def run_again(view: OrderView, task: Task, *, by: str, note: Note, at: datetime) -> CustomStepWithdrawn:
+    """Withdraw the run, so that the step runs again with a new key."""
+    name = task.step.name
     if progress.is_calling(view, task):
-        raise CommandRefused(f"a worker is still calling the step {name}; wait for the result, or skip the step")
-    needs_undo = task.step.has_undo and task.run.started is not None
-    return CustomStepWithdrawn(name=name, parcel=parcel, cause="retried", needs_undo=needs_undo, by=by, at=at)
+        or_skip = "" if progress.is_finished(view, task) else ", or skip the step"
+        raise CommandRefused(f"a worker is still calling the step {name}; wait for the result{or_skip}")
+    return CustomStepWithdrawn(
+        name=name, parcel=task.parcel, cause="retried", needs_undo=_needs_undo(task), by=by, note=note, at=at
+    )
+
+
+def _needs_undo(task: Task) -> bool:
+    return task.step.has_undo and task.run.started is not None

@@ -1,6 +1,7 @@
 """The reasons why staff must not ship a parcel. They apply before a worker has taken it off the pick list."""
 
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.shipping.surplus import owed_surplus
 
 
@@ -23,4 +24,6 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
         return "its goods may have left in another parcel"
     if parcel.outdated or (parcel.tracking and parcel.address != view.order.address):
         return f"the {'contents have' if parcel.outdated else 'address has'} changed, so the parcel needs a new label"
-    return "the order is on hold" if view.order.holds else ""
+    if view.order.holds:
+        return "the order is on hold"
+    return "the parcel waits for a custom step" if parcel.picks and blocks(view, "dispatch", number) else ""

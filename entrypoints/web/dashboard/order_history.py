@@ -26,7 +26,7 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import returns
-from orderwright.domain.custom_steps.events import CustomStepReturned
+from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepsPlanned, CustomStepWithdrawn
 from orderwright.domain.event import summary_text
 from orderwright.domain.event_summary_formatting import format_parcel
 from orderwright.domain.fulfillment.events import COLLECTED
@@ -185,6 +185,8 @@ class _Story(Formatter):
                 return "StepSucceeded.unsent"
             case ShopOrderRead() if event.successor:
                 return "ShopOrderRead.restored"
+            case CustomStepsPlanned() | CustomStepWithdrawn() if event.by:
+                return f"{type(event).__name__}.requested"
             case CustomStepReturned():
                 return f"CustomStepReturned.{event.outcome}"
             case _:
@@ -218,6 +220,8 @@ class _Story(Formatter):
                 values["explanation"] = structs.replace(event, code=_words(event.code) or "declined").explanation()
             case orders.FulfillmentPlanned():
                 values["backorders"] = tuple(item.units for item in event.backorders if item.units.quantity)
+            case CustomStepsPlanned():
+                values["name"] = ", ".join(step.name for step in event.steps)
             case parcels.ShortPicked():
                 values["lost"] = event.lost()
             case payments.Captured() | payments.CaptureFailed():

@@ -178,6 +178,20 @@ ORDER BY EXISTS (SELECT FROM events e WHERE e.stream = 'process-' || p.order_id 
     p.order_id
 LIMIT %(limit)s
 
+-- name: open_orders
+(SELECT s.order_id
+ FROM order_summary_v1 s
+ WHERE s.stage = ANY (%(stages)s::text[]) AND s.order_id > %(after)s
+ ORDER BY s.order_id
+ LIMIT %(limit)s)
+UNION
+SELECT substr(e.stream, 7)
+FROM events e
+WHERE e.type = 'OrderPlaced' AND substr(e.stream, 7) > %(after)s AND e.position > (
+    SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary')
+ORDER BY 1
+LIMIT %(limit)s
+
 -- name: orders_with_custom_steps
 SELECT s.order_id
 FROM order_summary_v1 s

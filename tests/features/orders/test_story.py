@@ -34,7 +34,7 @@ SILENT = {
     "a request whose result is told": (
         "AuthorizationStarted CaptureStarted VoidStarted RefundStarted OutcomeUnknown LabelStarted PickStarted "
         "StandDownStarted HandOverStarted LabelRefundStarted ReturnLabelRequested ReturnLabelCallStarted "
-        "PaymentSyncRequested RecoveryRequested CustomStepsPlanned CustomStepStarted DelayEmailPrepared "
+        "PaymentSyncRequested RecoveryRequested CustomStepStarted DelayEmailPrepared "
         "AmountNoticePrepared"
     ),
     "the routine preparation of a parcel": (
@@ -43,7 +43,7 @@ SILENT = {
     "the consequence of an event that is told": (
         "StockReserved "
         "AssignmentReduced AssignmentExtended UnitsAdded UnitsRenumbered UnitsTakenOut TrackingNamed ReturnCredited "
-        "CustomStepWithdrawn OrderClosed"
+        "OrderClosed"
     ),
     "bookkeeping": "PaymentSynced AuthorizationExpiryEstimated PaymentKeysReserved ParcelReported ShopConflictResolved",
     "a note, which the page shows under its rule for personal data": "CommentAdded ServiceMessageReceived",

@@ -99,7 +99,8 @@ def _is_legal(event: Event, run: StepRun, step: Row | None, *, was_restored: boo
             return run.state in ("running", "waiting") and is_due and data["action"] in actions
         case "CustomStepWithdrawn":
             is_active = run.started is not None and run.state not in ("undoing", "cancelled")
-            applies = run.state in ("refused", "timed_out") if data["cause"] == "retried" else is_active
+            is_repeat = run.state in ("done", "skipped") and "by" in data and "note" in data
+            applies = (is_repeat or run.state in ("refused", "timed_out")) if data["cause"] == "retried" else is_active
             return applies and data["needs_undo"] == (is_active and step.get("has_undo", False))
         case _:
             return event.type == "CustomStepUndone" and run.state == "undoing"

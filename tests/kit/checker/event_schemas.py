@@ -546,6 +546,8 @@ SHAPES_2: dict[str, dict[str, Any]] = {
         "keys": [{**SHAPES["PaymentKeysReserved"]["keys"][0], "request_digest?": "nonblank"}],
     },
     "EditRequested": {**SHAPES["EditRequested"], "paid_by_note?": "text or encrypted"},
+    "CustomStepsPlanned": {**SHAPES["CustomStepsPlanned"], "by?": "nonblank", "note?": "text or encrypted"},
+    "CustomStepWithdrawn": {**SHAPES["CustomStepWithdrawn"], "note?": "text or encrypted"},
     "CustomStepSignaled": {**SHAPES["CustomStepSignaled"], "awaits_undo?": "flag"},
     "MoneyOwedSettled": {**SHAPES["MoneyOwedSettled"], "notify?": "flag"},
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},

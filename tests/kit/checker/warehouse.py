@@ -14,10 +14,12 @@ from tests.kit.checker.verdict import Findings
 def parcels_ship_once(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
         model = OrderModel(order_id)
+        has_requested_step = False
         for event in events:
+            has_requested_step |= event.type in ("CustomStepsPlanned", "CustomStepWithdrawn") and "note" in event.data
             yield from (
                 (event.subject, f"{event.type} at {event.position} {problem}")
-                for problem in _precondition_violations(event, model)
+                for problem in _precondition_violations(event, model, has_requested_step=has_requested_step)
             )
             if event.type == "FulfillmentPlanned" and model.is_incomplete() and not model.holds:
                 yield from _picks_that_must_wait(event, model, events)
@@ -54,7 +56,7 @@ def _is_excluded(created: Row, excluded: set[tuple[str, str]], model: OrderModel
     return not takes_over and any((warehouse, sku) in excluded for sku in skus)
 
 
-def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
+def _precondition_violations(event: Event, model: OrderModel, *, has_requested_step: bool) -> Iterator[str]:
     if event.type == "PickStarted" and (model.holds or model.cancelling or model.outcome):
         yield "while the order is held, cancelled or closed"
     if event.type in ("PickStarted", "HandOverStarted") and model.is_incomplete():
@@ -64,7 +66,7 @@ def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
     if event.type in ("PickStarted", "HandOverStarted") and model.parcel_of(event).outdated_label:
         yield "with a label that was bought for other contents"
     is_stopped = model.holds or model.cancelling or model.editing or model.address_changed or model.text_changes
-    if event.type == "StandDownStarted" and not is_stopped:
+    if event.type == "StandDownStarted" and not (is_stopped or has_requested_step):
         has_surplus = any(parcel.surplus for parcel in model.parcels.values())
         if not (has_surplus or model.is_incomplete()):
             yield "without a hold, cancellation, edit, new address or text, surplus or missing unit"

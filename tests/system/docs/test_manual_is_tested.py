@@ -24,7 +24,7 @@ TESTED = {
         "integration/application/shops/test_processes.py",
         "integration/application/shops/test_opening_stock.py",
     ),
-    "docs/how-to/custom-steps.md": (2, "system/docs/test_custom_steps.py"),
+    "docs/how-to/custom-steps.md": (3, "system/docs/test_custom_steps.py", "system/docs/test_changing_steps.py"),
     "docs/how-to/custom-integrations.md": (3, "system/docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (5, "system/docs/test_development_server.py", "system/docs/test_back_office.py"),
     "docs/how-to/event-feed.md": (8, "system/docs/test_event_feed.py", "system/installed/test_projection_tutorial.py"),
@@ -69,6 +69,7 @@ TESTED = {
         "system/deploy/test_one_server.py",
         "system/deploy/test_going_live.py",
     ),
+    "docs/operations/changes.md": (2, "system/docs/test_changing_steps.py"),
     "docs/operations/cluster.md": (
         8,
         "system/deploy/test_patroni.py",

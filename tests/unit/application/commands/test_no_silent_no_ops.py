@@ -16,10 +16,11 @@ from pathlib import Path
 import pytest
 from msgspec import structs
 
-from orderwright import CommandRefused, StepResult, application
+from orderwright import CommandRefused, CustomStep, StepResult, application
 from orderwright import commands as c
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
+from orderwright.application.custom_steps.commands import AddStep, RepeatStep
 from orderwright.application.orders.commands import AddComment
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.ports.store import AppendRequest, Meta
@@ -36,6 +37,7 @@ CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
 LID = c.NewLine(sku="lid", quantity=1, amount=700)
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
 PRIVATE_TEXT = "the key is under the doormat"
+EXPORT = CustomStep("export", before="dispatch", run=lambda _order, _key: StepResult.done())
 INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
@@ -212,6 +214,8 @@ ROWS = [
     Row(with_steps, c.CompleteStep("o1", name="export", refused="no license"), {"refused": "embargo"}),
     Row(with_steps, c.SkipStep("o1", name="erp", note="entered manually"), OTHER_RUNS),
     Row(with_steps, c.RetryStep("o1", name="erp"), OTHER_RUNS),
+    Row(then(with_steps, c.CompleteStep("o1", name="erp")), RepeatStep("o1", name="erp", note="a bug"), OTHER_RUNS),
+    Row(picking, AddStep("o1", step=EXPORT, note="a new law"), {"step": replace(EXPORT, name="customs")}),
     Row(syncing, SyncPayment("o1")),
     Row(
         delivered,

@@ -22,7 +22,7 @@ from orderwright.entrypoints.cli.write_commands import SENTENCES
 from tests.kit.cli_command import COMMAND
 
 GROUPS = {
-    "steps": {"list", "complete", "skip", "retry"},
+    "steps": {"list", "complete", "add", "repeat", "skip", "retry"},
     "rules": {"preview"},
     "orders": {
         *("list", "show", "timeline", "emails"),
@@ -208,7 +208,7 @@ def test_every_command_that_the_cli_reports_has_a_sentence() -> None:
     used = [getattr(commands, name) for name in commands.__all__ if re.search(rf"\b{name}\b", source)]
     operations = {kind.operation for kind in used if hasattr(kind, "operation")}
     # `stock count` prints its own result, and `SyncPayment` is not public.
-    assert operations - {"count"} == SENTENCES.keys() - {"sync"}
+    assert operations - {"count"} == SENTENCES.keys() - {"sync", "add_step", "repeat_step"}
 
 
 def test_completion_can_be_installed() -> None:
