@@ -33,11 +33,13 @@ from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory, Sto
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.leases import PostgresLeases, process_leases
+from orderwright.infrastructure.postgres.ownership import CountMembers, Ownership, UsedByAnotherDatabase
 from orderwright.infrastructure.postgres.rate_limit_buckets import PostgresCallRates
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
 from orderwright.infrastructure.settings_cache import FileSettingsCache
 
 if TYPE_CHECKING:
+    from orderwright.application.doctor.findings import Finding
     from orderwright.infrastructure.etcd.client import Etcd
     from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
@@ -90,36 +92,82 @@ class Coordination(DatabaseBackedFactory):
             fenced = FencingTokens(self._storage.direct_dsn()).highest_external_token()
             return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
 
+    def check_owner(self) -> Iterator["Finding"]:
+        """Report an etcd prefix that another database uses."""
+        from orderwright.application.doctor.findings import Finding
+
+        try:
+            self._with_ownership(Ownership.verify)
+        except UsedByAnotherDatabase as conflict:
+            yield Finding.fail("etcd owner", conflict.cause, fix=conflict.fix)
+
+    def take_over(self) -> None:
+        """Accept a prefix that another database has stopped using. Raises `StoreUnavailable` if it still uses it."""
+        self._with_ownership(Ownership.take_over)
+
+    def _with_ownership(self, action: Callable[[Ownership, CountMembers], None]) -> None:
+        if ownership := _etcd_ownership(self._settings, self._storage):
+            from orderwright.infrastructure.etcd.leases import owner_counter
+
+            with closing(etcd(self._settings)) as client:
+                action(ownership, owner_counter(client))
+
     def _table(self) -> LeaseStore:
         self._storage.migrated_dsn()
-        return lease_table(self._settings, self._storage.direct_dsn(), self._exit_stack)
+        ownership = _etcd_ownership(self._settings, self._storage)
+        return lease_table(self._settings, self._storage.direct_dsn(), self._exit_stack, ownership)
 
 
-def lease_table(settings: Settings, direct: str, exit_stack: ExitStack) -> LeaseStore:
+def lease_table(
+    settings: Settings, direct: str, exit_stack: ExitStack, ownership: Ownership | None = None
+) -> LeaseStore:
     """Open the configured lease store. It closes with `exit_stack`."""
     if settings.coordination_url is None:
         return PostgresLeases(direct)
     client = etcd(settings)
     exit_stack.callback(client.close)
-    from orderwright.infrastructure.etcd.leases import EtcdLeases
+    from orderwright.infrastructure.etcd.leases import EtcdLeases, GuardedEtcdLeases
     from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 
-    return EtcdLeases(client, FencingTokens(direct))
+    fences = FencingTokens(direct)
+    return GuardedEtcdLeases(client, fences, ownership) if ownership else EtcdLeases(client, fences)
 
 
-def settings_store(settings: Settings, direct: str) -> SettingsStore:
+def settings_store(settings: Settings, direct: str, ownership: Ownership | None = None) -> SettingsStore:
     """Open the configured live settings store. The caller must close it."""
     if settings.coordination_url is None:
         return PostgresSettings(direct)
-    return etcd_settings(settings)
+    return etcd_settings(settings, ownership)
 
 
-def etcd_settings(settings: Settings) -> "EtcdSettings":
+def etcd_settings(settings: Settings, ownership: Ownership | None = None) -> "EtcdSettings":
     """Open the live settings store in etcd. The caller must close it."""
     client = etcd(settings)
+    from orderwright.infrastructure.etcd.leases import owner_counter
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
-    return EtcdSettings(client)
+    if ownership is None:
+        return EtcdSettings(client)
+    return EtcdSettings(client, before_write=partial(ownership.require, owner_counter(client), wait=True))
+
+
+def _etcd_ownership(settings: Settings, storage: Storage) -> Ownership | None:
+    if settings.coordination_url is None:
+        return None
+    return Ownership(
+        database=storage.store().pool,
+        setting="etcd_prefix",
+        address=f"the etcd prefix {_etcd_address(settings)}",
+        namespace=settings.etcd_prefix,
+        linger_s=settings.lease_s + 3,  # an election in etcd extends every lease
+    )
+
+
+def _etcd_address(settings: Settings) -> str:
+    from orderwright.infrastructure.etcd.connection_settings import parse_url
+
+    endpoints, _ = parse_url(settings.coordination_url or "")
+    return f"{','.join(sorted(map(str, endpoints)))}/{settings.etcd_prefix}"
 
 
 def etcd(settings: Settings) -> "Etcd":
@@ -155,7 +203,9 @@ class LiveSettings(DatabaseBackedFactory):
 
     def _open_store(self) -> SettingsStore:
         self._storage.migrated_dsn()
-        return settings_store(self._settings, self._storage.direct_dsn())
+        return settings_store(
+            self._settings, self._storage.direct_dsn(), _etcd_ownership(self._settings, self._storage)
+        )
 
     @once
     def watcher(self) -> SettingsWatcher:
@@ -182,7 +232,7 @@ class LiveSettings(DatabaseBackedFactory):
     def restore(self, *, who: str, why: str) -> Revision:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         cached = revision_to_restore(self.cache, uses_etcd=self._settings.coordination_url is not None)
-        with closing(etcd_settings(self._settings)) as store:
+        with closing(etcd_settings(self._settings, _etcd_ownership(self._settings, self._storage))) as store:
             return store.restore(cached, who=who, why=why, request=uuid4().hex)
 
     def process_versions(self) -> Mapping[int, int]:
@@ -204,10 +254,7 @@ class LiveSettings(DatabaseBackedFactory):
     def _store_name(self) -> str:
         """Return an identifier for the store that is independent of the password, TLS and the order of etcd members."""
         if self._settings.coordination_url is not None:
-            from orderwright.infrastructure.etcd.connection_settings import parse_url
-
-            endpoints, _ = parse_url(self._settings.coordination_url)
-            return f"{','.join(sorted(map(str, endpoints)))}/{self._settings.etcd_prefix}"
+            return _etcd_address(self._settings)
         if self._settings.database_url is None:
             return "embedded"
         return database_identity(self._storage.direct_dsn())

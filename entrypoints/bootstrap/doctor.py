@@ -93,8 +93,11 @@ def health_checks(
         ),
         migrations=lambda: _migrations(storage, startup),
         schema=lambda: installation.schema(storage.migrations().defects()),
-        broker=lambda: installation.broker(runtime.broker_admin, _broker_kind(settings)),
-        etcd_epochs=lambda: etcd.check_epochs(runtime.coordination.epoch_status()),
+        broker=lambda: _broker(runtime),
+        etcd_epochs=lambda: [
+            *runtime.coordination.check_owner(),
+            *etcd.check_epochs(runtime.coordination.epoch_status()),
+        ],
         settings=lambda: runtime_settings.examine(
             runtime.live_settings, uses_etcd=settings.coordination_url is not None
         ),
@@ -195,6 +198,13 @@ def _service(check: Callable[[], ServiceHealth]) -> Check:
     return lambda: installation.services([check()])
 
 
+def _broker(runtime: Runtime) -> Iterator[Finding]:
+    findings = list(installation.broker(runtime.broker_admin, _broker_kind(runtime.settings)))
+    yield from findings
+    if all(finding.state != "fail" for finding in findings):
+        yield from runtime.messaging.check_owner()
+
+
 def _broker_kind(settings: Settings) -> str:
     return settings.broker_url.get_secret_value().partition(":")[0]
 
@@ -228,6 +238,7 @@ def _scan_checks(runtime: Runtime) -> Iterator[Checks]:
         with suppress(BrokerUnavailable):
             health = QueueHealth(depths={name: publisher.depth(name) for name in STEP_QUEUES})
             yield from installation.queues(lambda: health, kind)
+            yield from runtime.messaging.check_owner()
 
     with Runtime(runtime.settings) as temporary:
         temporary.storage.share_pool()

@@ -19,10 +19,17 @@ def setup(
     wait: Annotated[
         float, typer.Option("--wait", min=0.0, help="seconds to wait for the broker to become available")
     ] = 0,
+    take_over: Annotated[
+        bool,
+        typer.Option("--take-over", help="use the queues and the etcd prefix of a database that this one replaces"),
+    ] = False,
 ) -> None:
     """Create missing queues. Existing queues are unchanged, so this is safe to repeat."""
     with cli.runtime() as runtime:
         queues = runtime.broker_admin.setup(wait)
+        if take_over:
+            runtime.coordination.take_over()
+            runtime.messaging.take_over()
     cli.rows([{"queue": queue, "was": "made" if created else "there"} for queue, created in queues], ["queue", "was"])
 
 
@@ -33,7 +40,7 @@ def check(cli: Cli) -> int:
     On RabbitMQ, connect as a user with permission to declare the queues. Exits with code 1 if a check fails.
     """
     with cli.runtime() as runtime:
-        findings = list(runtime.broker_admin.check())
+        findings = [*runtime.broker_admin.check(), *runtime.messaging.check_owner()]
     rows = [{"what": item.check, "state": item.state, "why": item.why, "fix": item.fix} for item in findings]
     cli.rows(rows, ["state", "what", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0

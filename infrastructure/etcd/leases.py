@@ -20,6 +20,7 @@ import json
 import math
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import uuid4
@@ -34,6 +35,7 @@ from orderwright.infrastructure.etcd.json_encoding import Json, KeyValue, KvResu
 from orderwright.infrastructure.postgres import fencing_tokens
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.fencing_tokens import Fence, FencingTokens
+from orderwright.infrastructure.postgres.ownership import CountMembers, Member, Ownership
 
 RELEASE_TIMEOUT_S = 2.0
 BATCH_SIZE = 64  # etcd allows at most 128 operations per transaction
@@ -285,6 +287,46 @@ class EtcdLeases:
             beacon=None,
             held=True,
         )
+
+
+class GuardedEtcdLeases(EtcdLeases):
+    """Leases that a process cannot acquire while the prefix belongs to another database."""
+
+    def __init__(self, client: Etcd, fences: FencingTokens, ownership: Ownership) -> None:
+        super().__init__(client, fences)
+        self._ownership = ownership
+        self._members: dict[int, Member] = {}
+
+    def register(self, name: str, time: timedelta) -> LeaseOwner:
+        with ExitStack() as on_refusal:
+            with self._ownership.joining(["leases"], owner_counter(self._client)) as member:
+                holder = super().register(name, time)
+                on_refusal.callback(self.unregister, holder)
+            on_refusal.pop_all()
+        self._members[holder.id] = member
+        return holder
+
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
+        member = self._members.get(holder.id)
+        if member and member.must_leave:
+            self.abandon(holder)
+        return super().renew(holder, time)
+
+    def unregister(self, holder: LeaseOwner) -> None:
+        member = self._members.get(holder.id)
+        super().unregister(holder)
+        if member:
+            member.stop(has_unsubscribed=True)
+
+    def abandon(self, holder: LeaseOwner) -> None:
+        super().abandon(holder)
+        if member := self._members.pop(holder.id, None):
+            member.stop(has_unsubscribed=False)
+
+
+def owner_counter(client: Etcd) -> CountMembers:
+    """Return a function that counts the lease owners of all databases under the client's prefix."""
+    return lambda _instance: {"leases": len(client.get_prefix(client.key("holders", "")).entries)}
 
 
 def _seconds(time: timedelta) -> int:

@@ -7,7 +7,7 @@ try to update the same version at once, only one succeeds.
 import json
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 
 from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
@@ -36,7 +36,8 @@ class EtcdSettings:
     republishes a host's cached settings with a version far above any that a process may have seen.
     """
 
-    def __init__(self, client: Etcd) -> None:
+    def __init__(self, client: Etcd, *, before_write: Callable[[], object] = lambda: None) -> None:
+        self._before_write = before_write
         self._client = client
         self._current = client.key("settings", "current")
         self._closed = threading.Event()
@@ -114,6 +115,7 @@ class EtcdSettings:
 
     def _put(self, current: KvResult, version: int, text: str, *, who: str, why: str, request: str) -> Revision:
         """Store the version after `current`. Raises `StaleVersion` if another request has changed the settings."""
+        self._before_write()
         newest = self._newest(current)
         at = max(newest.at, current.at)  # the members' clocks may differ
         fields = {"version": version, "document": text, "who": who, "why": why, "at": at.isoformat()}

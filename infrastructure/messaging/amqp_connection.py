@@ -275,6 +275,14 @@ class AmqpConnection(BrokerConnection):
             return 0
         return int(response.message_count)
 
+    def count_consumers(self, queues: Sequence[str], instance: str) -> dict[str, int]:
+        """Omit the queues that are missing or that this user may not inspect."""
+        counts = {}
+        for queue in queues:
+            with suppress(amqp.exceptions.NotFound, amqp.exceptions.AccessRefused), self.temporary_channel() as channel:
+                counts[queue] = int(channel.queue_declare(queue=queue, passive=True).consumer_count)
+        return counts
+
     def drop_one(self, queue: str) -> None:
         with self.temporary_channel() as channel:
             channel.queue_delete(queue)

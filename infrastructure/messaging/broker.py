@@ -12,6 +12,7 @@ from orderwright.infrastructure.messaging.hardening import Check, json_only
 from orderwright.infrastructure.messaging.memory_connection import MemoryConnection
 from orderwright.infrastructure.messaging.pgmq_transport import PgmqConnection
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
+from orderwright.infrastructure.messaging.queue_guard import QueueGuard
 from orderwright.infrastructure.messaging.settings import BrokerSettings, check_nodes
 from orderwright.infrastructure.messaging.signing import Keyring
 
@@ -32,9 +33,10 @@ class Broker:
 
     settings: BrokerSettings
     keyring: Keyring | None = None
+    guard: QueueGuard | None = None
 
     def publisher(self) -> KombuPublisher:
-        return KombuPublisher(lambda: self._new_connection(consuming=False), keyring=self.keyring)
+        return KombuPublisher(lambda: self._new_connection(consuming=False), keyring=self.keyring, guard=self.guard)
 
     def consumer(
         self,
@@ -54,6 +56,7 @@ class Broker:
             prefetch=prefetch,
             on_unreadable=on_unreadable,
             check=check or self._check(),
+            guard=self.guard,
         )
 
     def _check(self) -> Check:

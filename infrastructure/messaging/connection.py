@@ -110,6 +110,14 @@ class BrokerConnection(ABC):
         """Return the number of messages per queue, or None for a missing queue."""
         return {queue: self.depth(queue) for queue in queues}
 
+    def count_consumers(self, queues: Sequence[str], instance: str) -> dict[str, int]:
+        """Count all clients' consumers of the queues that the database `instance` could share with another one."""
+        return {}
+
+    def own_consumers(self) -> dict[str, int]:
+        """Count this connection's consumers of each queue."""
+        return {queue: len(consumers) for queue, consumers in self._consumers.items()}
+
     def drop(self, queue: str) -> None:
         self._declared.discard(queue)
         self.drop_one(queue)

@@ -14,9 +14,11 @@ import selectors
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from collections.abc import Set as AbstractSet
+from contextlib import nullcontext
 from dataclasses import dataclass
 from queue import SimpleQueue
 from time import monotonic
+from typing import TYPE_CHECKING
 
 from kombu.message import Message
 
@@ -26,11 +28,15 @@ from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.ports.messaging import Inbound
-from orderwright.domain.errors import UndecodableMessage
+from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.infrastructure.messaging.connection import BrokerConnection, Untyped
 from orderwright.infrastructure.messaging.hardening import Check
+from orderwright.infrastructure.messaging.queue_guard import QueueGuard
 from orderwright.infrastructure.messaging.settings import checked_queues
 from orderwright.infrastructure.sockets.self_pipe import Waker
+
+if TYPE_CHECKING:
+    from orderwright.infrastructure.postgres.ownership import Member
 
 log = get_logger(__name__)
 
@@ -75,15 +81,23 @@ class Session:
         self._isolating = False
         self._deferred: list[Inbound] = []
         self._suspects: list[Inbound] = []
+        self._member: Member | None = None
+        self._early: list[tuple[str, Message]] | None = None
 
-    def open(self, queues: Sequence[str], *, prefetch: int) -> None:
+    def open(self, queues: Sequence[str], *, prefetch: int, guard: QueueGuard | None = None) -> None:
         self.connection.open()
         self._selector.register(self._waker.fileno(), selectors.EVENT_READ, self._waker.clear)
         if (fileno := self.connection.fileno()) is not None:
             self._selector.register(fileno, selectors.EVENT_READ, self.connection.on_readable)
         self.connection.listen(self._waker.wake)
         self._queues, self._single_prefetch, self._prefetch = frozenset(queues), set(queues), prefetch
-        self.connection.consume(queues, prefetch=1, on_message=self._receive)
+        self._early = []  # messages can arrive before the guard has admitted this session
+        with guard.joining(self.connection, queues) if guard else nullcontext() as member:
+            self.connection.consume(queues, prefetch=1, on_message=self._receive)
+        self._member = member
+        early, self._early = self._early, None
+        for queue, message in early:
+            self._receive(queue, message)
 
     def run_once(self, *, paused: AbstractSet[str] = frozenset()) -> None:
         """Run one loop iteration: send acknowledgements and heartbeats, then dispatch a message or wait."""
@@ -94,6 +108,7 @@ class Session:
         if monotonic() >= self._next_beat:
             self._next_beat = monotonic() + HEARTBEAT_INTERVAL_S
             self.connection.heartbeat()
+            self._check_registration()
         if not self.connection.drain():
             for key, _ in self._selector.select(HEARTBEAT_INTERVAL_S):
                 key.data()
@@ -104,10 +119,21 @@ class Session:
             self.connection.close()
         finally:
             self._selector.close()
+        if self._member:
+            self._member.stop(has_unsubscribed=True)
 
     def collect(self) -> None:
+        if self._member:
+            self._member.stop(has_unsubscribed=False)
         self._selector.close()
         self.connection.collect()
+
+    def _check_registration(self) -> None:
+        if self._member is None:
+            return
+        if self._member.must_leave:
+            raise StoreUnavailable("this process has released the queues until it can write to its database again")
+        self._member.report(self.connection.own_consumers())
 
     def _apply_pauses(self, paused: AbstractSet[str]) -> None:
         if paused == self._paused:
@@ -157,6 +183,9 @@ class Session:
         self._waker.wake()
 
     def _receive(self, queue: str, message: Message) -> None:
+        if self._early is not None:
+            self._early.append((queue, message))
+            return
         self.delivered += 1
         inbound = self._inbound(queue, message)
         if inbound.deliveries > SUSPECT_AFTER:
@@ -214,7 +243,9 @@ class KombuConsumer:
         prefetch: int,
         on_unreadable: Callable[[Inbound, str], None],
         check: Check,
+        guard: QueueGuard | None = None,
     ) -> None:
+        self._guard = guard
         self._new_connection = new_connection
         self._queues = checked_queues(queues)
         self._prefetch = prefetch
@@ -273,13 +304,17 @@ class KombuConsumer:
         self._connection = connection = self._new_connection()
         session = Session(connection, self._waker, handlers)
         try:
-            session.open(self._queues, prefetch=self._prefetch)
+            session.open(self._queues, prefetch=self._prefetch, guard=self._guard)
             self.connected = True
             while not self._stopping.is_set():
                 reach("consuming")
                 self.last_loop_at = monotonic()
                 session.run_once(paused=self._paused)
             session.close()
+        except StoreUnavailable as error:
+            log.warning("not consuming from the broker: %s", error.reason, throttle=True)
+            connection.close()
+            session.collect()
         except Exception as error:  # noqa: BLE001 - reconnect after any error
             log.warning("connection to the broker failed: %s", connection.explain(error).reason, throttle=True)
             connection.mark_node_failed()

@@ -63,6 +63,13 @@ POOLED_POLL_INTERVAL_S = 1.0  # LISTEN is unavailable behind a connection pooler
 
 CONSUMER_LOCK_CLASS = 7305
 LOCK_QUEUE = "SELECT pg_advisory_lock_shared(%s, hashtext(%s))"
+# A consumer polls every few seconds, unless its process is frozen. Queues in the caller's own database are its own.
+CONSUMERS = """SELECT queue, count(*) FROM unnest(%s::text[]) AS queue
+JOIN pg_locks l ON l.locktype = 'advisory' AND l.classid = %s AND l.objid = hashtext(queue)::oid
+JOIN pg_stat_activity a ON a.pid = l.pid AND a.datname = current_database()
+WHERE coalesce(a.state_change, now()) > now() - interval '30 seconds'
+    AND extract(epoch FROM pg_postmaster_start_time()) || '/' || a.datid <> %s
+GROUP BY queue"""
 OLD_REPLY_QUEUES = """SELECT queue_name FROM pgmq.meta
 WHERE starts_with(queue_name, %s) AND created_at < clock_timestamp() - make_interval(secs => %s)"""
 DROP_IF_UNLOCKED = """SELECT pgmq.drop_queue(%(queue)s::text)
@@ -137,7 +144,7 @@ class Channel(kombu_pgmq.Channel):
     def _maybe_enable_notify(self, queue: str, queue_name: str | None = None) -> None:
         """Listen without PGMQ's trigger, which serializes senders on one row per queue. `flush` notifies instead."""
         self.link.listen(notify_channel(queue))
-        if queue.startswith(TEMPORARY_REPLY_PREFIX):
+        if not self.link.is_pooled:
             self.link.execute(LOCK_QUEUE, [CONSUMER_LOCK_CLASS, queue])
 
     # Sending
@@ -338,6 +345,9 @@ class PgmqConnection(VirtualConnection):
             f"{application or 'a session'} (process {pid}) {verb} a lock on pgmq.{table}, which blocks its messages",
             fix=f"let that session finish, or end it with `SELECT pg_terminate_backend({pid});`",
         )
+
+    def count_consumers(self, queues: Sequence[str], instance: str) -> dict[str, int]:
+        return dict(self.channel.link.execute(CONSUMERS, [list(queues), CONSUMER_LOCK_CLASS, instance]).fetchall())
 
     def drop_one(self, queue: str) -> None:
         self.channel.link.execute(DROP, [queue])

@@ -6,8 +6,9 @@ from typing import Self, TypeVar
 
 from orderwright.application.diagnostics.failpoints import passing, reach
 from orderwright.application.ports.messaging import BrokerFault, Outbound
-from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison
+from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison, StoreUnavailable
 from orderwright.infrastructure.messaging.connection import TIMEOUTS, BrokerConnection
+from orderwright.infrastructure.messaging.queue_guard import QueueGuard
 from orderwright.infrastructure.messaging.settings import checked_queues
 from orderwright.infrastructure.messaging.signing import Keyring
 
@@ -22,7 +23,14 @@ class KombuPublisher:
     for the connection while it failed get the same error, so that their timeouts do not add up.
     """
 
-    def __init__(self, new_connection: Callable[[], BrokerConnection], *, keyring: Keyring | None = None) -> None:
+    def __init__(
+        self,
+        new_connection: Callable[[], BrokerConnection],
+        *,
+        keyring: Keyring | None = None,
+        guard: QueueGuard | None = None,
+    ) -> None:
+        self._guard = guard
         self._new_connection = new_connection
         self._keyring = keyring
         self._connection: BrokerConnection | None = None
@@ -32,6 +40,8 @@ class KombuPublisher:
     def publish(self, messages: Sequence[Outbound]) -> None:
         if messages:
             checked_queues({message.queue for message in messages})
+            if self._guard:
+                self.with_connection(self._guard.before_publish)
             outgoing = self._signed(passing("before_publish", messages))
             self.with_connection(lambda connection: connection.send(outgoing))
             reach("after_publish")
@@ -92,7 +102,7 @@ class KombuPublisher:
                 self._connection = connection
             connection.require_unblocked()
             return operation(connection)
-        except (Misconfigured, Poison, BrokerUnavailable):
+        except (Misconfigured, Poison, BrokerUnavailable, StoreUnavailable):
             raise
         except Exception as error:
             was_open = self._connection is not None

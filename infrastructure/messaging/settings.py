@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
@@ -94,6 +94,15 @@ class BrokerSettings:
         """Hosts that are accessed as RabbitMQ's default `guest` user."""
         logins = [urlsplit(node) for node in self.nodes if self.kind == "amqp"]
         return tuple(parts.hostname or "" for parts in logins if parts.username in {None, "guest"})
+
+    @property
+    def location(self) -> tuple[str, str]:
+        """The servers, and the virtual host or database on them. Neither contains credentials."""
+        if self.kind == "pgmq":
+            parts = conninfo_to_dict(self.postgres_dsn)
+            return f"{parts.get('host', '')}:{parts.get('port', 5432)}", str(parts.get("dbname", ""))
+        nodes = [urlsplit(node) for node in self.nodes]
+        return ",".join(sorted(node.netloc.rpartition("@")[2] for node in nodes)), unquote(nodes[0].path).strip("/")
 
     @property
     def needs_dsn(self) -> bool:

@@ -84,6 +84,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "breaker_calls": (_ALL, ""),
     "service_health": (_WRITE, ""),
     "leases": (_WRITE, _WRITE),
+    "service_claims": (_WRITE, _WRITE),
+    "service_members": (_ALL, _ALL),
     "fences": (_WRITE, _WRITE),
     "settings_changes": (_APPEND, _READ),
     "call_rates": (_WRITE, ""),

@@ -140,3 +140,21 @@ covered_by_tests(
     "two embedded servers start in one data directory",
     f"{LIFE}::test_concurrent_starts_create_one_server_with_one_owner",
 )
+
+SHARED = "tests/system/e2e/test_two_databases.py"
+covered_by_tests(
+    "F270",
+    "a copy of the database uses the same broker, and production restarts",
+    f"{SHARED}::test_a_copy_takes_no_orders_even_while_production_restarts",
+)
+covered_by_tests(
+    "F271",
+    "a second database uses the same etcd prefix",
+    f"{SHARED}::test_a_second_database_gets_no_leases_and_changes_no_settings",
+)
+covered_by_tests(
+    "F272",
+    "two databases start on one RabbitMQ node at once, and the node restarts",
+    f"{SHARED}::test_one_of_two_simultaneous_starts_keeps_the_queues_through_a_broker_restart",
+    level="N",
+)

@@ -1,0 +1,109 @@
+"""The rules by which a database claims a broker or an etcd prefix, through races, copies and failovers."""
+
+from contextlib import ExitStack, closing, suppress
+from datetime import timedelta
+
+import pytest
+
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.infrastructure.postgres import migrate, ownership
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.ownership import Ownership, UsedByAnotherDatabase
+from tests.kit.waiting import await_that
+
+
+class Service:
+    """One queue, which only counts its consumers."""
+
+    def __init__(self, stack):
+        self._stack = stack
+        self.consumers = 0
+
+    def count(self, _instance):
+        return {"orders": self.consumers}
+
+    def claim(self, dsn):
+        database = self._stack.enter_context(closing(Database(dsn)))
+        return Ownership(database=database, setting="broker_url", address="mq", namespace="", linger_s=2)
+
+    def join(self, claim):
+        """Return the new member, or None if it cannot join."""
+        with suppress(StoreUnavailable):
+            with claim.joining(["orders"], self.count) as member:
+                self.consumers += 1
+            self._stack.callback(member.stop, has_unsubscribed=False)
+            return member
+        return None
+
+
+@pytest.fixture
+def service(monkeypatch):
+    monkeypatch.setattr(ownership, "RENEW_INTERVAL_S", 0.1)
+    with ExitStack() as stack:
+        yield Service(stack)
+
+
+def test_only_one_of_two_simultaneous_newcomers_stays(database, module_database, service):
+    def overtaken():
+        with service.claim(database).joining(["orders"], service.count):
+            assert service.join(service.claim(module_database))
+            service.consumers += 1
+
+    with pytest.raises(UsedByAnotherDatabase):
+        overtaken()
+
+
+@pytest.mark.parametrize(
+    ("lasted_s", "ago_s", "may_join"), [(1, 0, True), (30, 10, False), (30, 61, True), (61, 86_400, False)]
+)
+def test_a_longer_conflict_keeps_the_newcomer_out_for_longer(database, service, lasted_s, ago_s, may_join):
+    claim = service.claim(database)
+    service.consumers = 1
+    assert not service.join(claim)
+    claim.database.execute(
+        "UPDATE service_claims SET first_refused_at = now() - %s, last_refused_at = now() - %s",
+        [timedelta(seconds=lasted_s + ago_s), timedelta(seconds=ago_s)],
+    )
+    service.consumers = 0
+    assert bool(service.join(claim)) == may_join
+    claim.take_over(service.count)
+    assert service.join(claim)
+
+
+def test_a_stray_consumer_is_reported_but_does_not_stop_the_owner(database, service):
+    claim = service.claim(database)
+    assert service.join(claim)
+    service.consumers += 1
+    assert service.join(claim)
+    with pytest.raises(UsedByAnotherDatabase):
+        claim.verify(service.count)
+
+
+def test_a_member_that_cannot_reach_its_database_leaves(database, service, monkeypatch):
+    claim = service.claim(database)
+    member = service.join(claim)
+    assert not member.must_leave
+    monkeypatch.setattr(ownership, "TTL", timedelta(seconds=1))
+    claim.database.close()
+    await_that(lambda: member.must_leave)
+
+
+def test_a_physical_copy_is_refused(pair, service):
+    migrate.up(pair.dsn)
+    assert service.join(service.claim(pair.primary.dsn))
+    pair.await_replica()
+    pair.promote()
+    with pytest.raises(UsedByAnotherDatabase):
+        service.claim(pair.primary.dsn).require(service.count)
+
+
+def test_members_stay_through_a_failover_and_others_join_them(pair, service):
+    migrate.up(pair.dsn)
+    claim = service.claim(pair.dsn)
+    member = service.join(claim)
+    pair.await_replica()
+    pair.kill_primary()
+    pair.promote()
+    await_that(lambda: service.join(claim), within_s=30)
+    claim.verify(service.count)
+    assert not member.must_leave
