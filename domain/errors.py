@@ -113,6 +113,17 @@ class StepPaused(Unavailable):
         super().__init__(f"the step {step} is paused")
 
 
+class StepMissing(Unavailable):
+    """The worker lacks the code of a custom step, which another worker may have. This does not count as an attempt.
+
+    The needs-attention list finds such jobs by this class name, with which their stored error starts.
+    """
+
+    def __init__(self, name: str, *, undo: bool) -> None:
+        function = "undo" if undo else "run"
+        super().__init__(f"the job waits for a worker whose setting custom_steps has `{function}` of the step {name}")
+
+
 class RateLimited(Transient):
     """The service rejected the request because of a rate limit, without processing it.
 

@@ -7,6 +7,7 @@ together. If an external service sends a Retry-After value, the job waits at lea
 A failure does not count toward the job's retry limit in these cases:
 
 - The service was unreachable.
+- The worker lacks the code of the custom step.
 - The service rejected the call because of a rate limit or insufficient funds.
 - The worker is already retrying too many calls to the service, and therefore postpones this retry.
 - The failure counts against the service (see `application/breakers`), and the breaker is not closed or the job has no
@@ -35,6 +36,7 @@ _MAX_FRAMES = 5
 _ORIGIN_PREFIX = " (raised at "
 MAX_RETRY_AFTER_S = 86_400.0
 MIN_DELAY_S = 0.05
+MISSING_STEP_DELAY_S = 5.0  # average delay until any worker, with or without the step, can claim the job again
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,6 +126,9 @@ class RetryDecider:
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (errors.KeyExpired, errors.Incident)))
         if isinstance(error, (errors.BreakerOpen, errors.InsufficientFunds, errors.RateLimited, errors.StepPaused)):
             return self._postpone(error, job)
+        if isinstance(error, errors.StepMissing):
+            wait = timedelta(seconds=MISSING_STEP_DELAY_S * (0.5 + self.random()))
+            return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error))
         if job.failing_since:  # the retry deadline excludes the wait for the breaker
             now -= self.breaker(dependency_of(job)).outage_time(job.failing_since, now)
         if isinstance(error, errors.OutcomeUnknown) and error.may_duplicate:

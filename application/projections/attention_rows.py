@@ -67,6 +67,17 @@ class OverdueCallRow(NamedTuple):
     worker: str
 
 
+class MissingStepRow(NamedTuple):
+    """A job that waits for a worker with its custom step. `part` is its parcel, or 0 for the whole order."""
+
+    order_id: str
+    key: str
+    since: datetime
+    step: str
+    dependency: str
+    part: int
+
+
 class UnallocatedRow(NamedTuple):
     """An order whose `allocate` job has been due for a minute."""
 
@@ -151,6 +162,8 @@ class AttentionRows(Protocol):
     def order_items(self) -> PagedRows[OrderItemRow]: ...
     def dead_letters(self) -> PagedRows[DeadLetterRow]: ...
     def overdue_calls(self) -> PagedRows[OverdueCallRow]: ...
+
+    def missing_steps(self) -> PagedRows[MissingStepRow]: ...
     def unallocated_orders(self) -> PagedRows[UnallocatedRow]: ...
     def unknown_skus(self) -> PagedRows[UnknownSkuRow]: ...
     def shop_orders(self) -> PagedRows[ShopOrderRow]: ...

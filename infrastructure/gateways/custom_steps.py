@@ -13,7 +13,7 @@ from orderwright.application.custom_steps.functions import call_function, select
 from orderwright.application.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.domain.custom_steps.events import PlannedStep
-from orderwright.domain.errors import Misconfigured, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.errors import Misconfigured, Poison, RateLimited, StepMissing, Transient, Unavailable
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
 from orderwright.domain.outside_text import quote
 from orderwright.domain.personal import Person, Sealed, require_decrypted
@@ -61,15 +61,17 @@ class CustomStepCaller:
             steps = run_blocking(lambda: select_steps(self._steps.values(), subject, require_decrypted(person)))
         return tuple(map(planned, steps))
 
+    def can_call(self, request: CallCustomStep) -> bool:
+        """Return whether this process has the requested `run` or `undo`. During a deploy, only some workers do."""
+        step = self._steps.get(request.name)
+        return step is not None and (step.undo if request.undo else step.run) is not None
+
     def call(self, request: CallCustomStep) -> CustomStepResult:
         """Call the step's `run` or `undo`."""
         function, step = "undo" if request.undo else "run", self._steps.get(request.name)
         label, target = f"`{function}` of the step {request.name}", getattr(step, function, None)
         if step is None or target is None:
-            raise Poison(
-                f"{label} does not exist in the worker's setting custom_steps. Add it again and retry this job, or "
-                "skip the step with `orderwright steps skip`"
-            )
+            raise StepMissing(request.name, undo=request.undo)
         person = request.person if isinstance(request.person, Person) else None
         order = step_order(request.subject, person, personal_data=step.personal_data)
         reach("before_step_undo" if request.undo else "before_step_run", request.subject.placed.order_id)

@@ -42,6 +42,7 @@ FAMILIES = {
     "LateParcels": ["in-transit-N", "late-pick-N", "late-handover-N"],
     "DeadLetters": ["dead-letter-N"],
     "OverdueCalls": ["overdue-*-N-N"],
+    "MissingSteps": ["missing-*-N-N"],
     "StalledAllocations": ["plan-N"],
     "UnknownSkus": ["sku-*"],
     "NeededTransfers": ["transfer-*"],

@@ -15,7 +15,7 @@ from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue, LeaseOwner
-from orderwright.domain.outside import Request
+from orderwright.domain.outside import CallCustomStep, Request
 from orderwright.domain.process.core.jobs import Job, JobKey
 from orderwright.domain.process.core.restore import Restore
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
@@ -61,6 +61,7 @@ class Dependencies:
     `concurrency` returns the number of calls that the worker makes to a service at once. `has_backlog` returns
     whether calls to a service are queued. `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
     `interrupt_calls` cancels the coroutines of all running calls. `latency_s` returns a service's recent peak latency.
+    `can_call_step` returns whether this process has the code of a custom step.
     """
 
     store: WorkerStore
@@ -72,6 +73,7 @@ class Dependencies:
     grants: Grants
     wakeups: WakeUpSource = field(default_factory=WakeUpSource)
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
+    can_call_step: Callable[[CallCustomStep], bool] = lambda _request: True
     telemetry: Telemetry = NO_TELEMETRY
     concurrency: Callable[[str], int] = lambda _service: DEFAULT_THREADS
     latency_s: Callable[[str], float] = lambda _service: 0.0

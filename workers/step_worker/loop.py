@@ -345,6 +345,7 @@ class WorkerLoop:
             retry_decider=self._retry_decider(),
             carry=not self._draining and self._claims.may_continue_orders(),
             has_capacity=self._claims.slot_allocator(inputs),
+            can_call_step=self._deps.can_call_step,
         )
 
     def _retry_decider(self) -> RetryDecider:

@@ -24,7 +24,7 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
-from orderwright.domain.outside import Request
+from orderwright.domain.outside import CallCustomStep, Request
 from orderwright.domain.personal import NoteEncryptor
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.dependencies import Dependencies, RunningCalls, WorkerStore
@@ -73,6 +73,7 @@ class StepWorker:
         heartbeat: HeartbeatPort | None = None,
         telemetry: Telemetry = NO_TELEMETRY,
         prepare: Callable[[Iterable[Request]], object] = lambda _requests: None,
+        can_call_step: Callable[[CallCustomStep], bool] = lambda _request: True,
         cooperative_services: frozenset[str] = frozenset(),
         ceilings: Mapping[str, int] | None = None,
         save_saturation: SaveSaturation = lambda _owner, _services: None,
@@ -113,6 +114,7 @@ class StepWorker:
             grants=self._grants,
             wakeups=wakeups or WakeUpSource(),
             prepare=prepare,
+            can_call_step=can_call_step,
             concurrency=self.calls.concurrency,
             latency_s=self.calls.latency_s,
             has_backlog=self.calls.has_backlog,

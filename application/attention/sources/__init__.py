@@ -9,6 +9,7 @@ SOURCES: tuple[type[Source], ...] = (
     parcels.LateParcels,
     jobs.DeadLetters,
     jobs.OverdueCalls,
+    jobs.MissingSteps,
     jobs.StalledAllocations,
     stock.UnknownSkus,
     stock.NeededTransfers,

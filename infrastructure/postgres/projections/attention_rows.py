@@ -79,6 +79,9 @@ class AttentionRowQueries:
     def overdue_calls(self) -> rows.PagedRows[rows.OverdueCallRow]:
         return self._paged("overdue_calls", rows.OverdueCallRow)
 
+    def missing_steps(self) -> rows.PagedRows[rows.MissingStepRow]:
+        return self._paged("missing_steps", rows.MissingStepRow)
+
     def unallocated_orders(self) -> rows.PagedRows[rows.UnallocatedRow]:
         return self._paged("unallocated_orders", rows.UnallocatedRow)
 

@@ -46,6 +46,16 @@ SELECT 'custom_step' AS kind, r.order_id, 'overdue-' || r.step || '-' || r.part 
 FROM step_runs r JOIN holders h ON h.id = r.holder
 WHERE r.state = 'running' AND r.overdue_epoch = r.epoch
 
+-- name: missing_steps
+-- The delay leaves time for a deploy. Running jobs count, because workers without the step keep claiming them briefly.
+-- The conditions on `state` and `wake_at` let the indexes skip the timers of all other orders.
+SELECT 'custom_step' AS kind, r.order_id, 'missing-' || r.step || '-' || r.part || '-' || r.ordinal AS key,
+    r.first_tried_at AS since, replace(r.dependency, ':', ' ') || ' missing' AS tag, r.step, r.dependency, r.part,
+    r.ordinal
+FROM step_runs r
+WHERE (r.state = 'running' OR (r.state = 'ready' AND r.wake_at <= now() + interval '1 min'))
+  AND starts_with(r.last_error, 'StepMissing:') AND r.first_tried_at <= now() - interval '5 min'
+
 -- name: unallocated_orders
 SELECT 'stalled' AS kind, r.order_id, 'plan-' || r.ordinal AS key, r.due_at AS since, 'not planned' AS tag
 FROM step_runs r

@@ -309,15 +309,14 @@ def test_a_partial_cancellation_repeats_an_unfinished_step_only(shop):
     assert [[line.quantity for line in shop.orders[action].lines] for action in ("undo", "run")] == [[3, 1], [1, 1]]
 
 
-def test_orders_keep_their_steps_and_missing_code_is_a_clear_dead_letter(shop):
+def test_orders_keep_their_steps_when_the_setting_changes(shop):
     shop.add_step("approval", before="authorize", run=None, undo=None, timeout=TWO_DAYS)
     shop.add_step()
     shop.submit()
     shop.steps.clear()
     shop.add_step("new")
     complete(shop, "approval")
-    [error] = shop.dead_letters().values()
-    assert ("`run` of the step erp does not exist in the worker's setting" in error, shop.calls) == (True, [])
+    assert (shop.statuses(), shop.calls, picking(shop)) == (["done", "planned"], [], [])
 
 
 def test_a_failing_when_stops_only_its_order(shop):

@@ -20,6 +20,9 @@ class CustomSteps:
         self.replies = defaultdict(list)
         self.use(replace(self.router, custom_steps=CustomStepCaller(self.steps)))
 
+    def can_call_step(self, request):
+        return self.router.custom_steps.can_call(request)
+
     def add_step(self, name="erp", before="allocate", result=None, **options):
         """Add a step that returns or raises the entries of `replies["run"]`, and then returns `result`."""
         functions = {"run": self._function("run", result or StepResult.pending()), "undo": self._function("undo", None)}
