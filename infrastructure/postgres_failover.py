@@ -216,8 +216,16 @@ def with_timeout(connection: Connection, seconds: float) -> Iterator[None]:
 def build_dsn(dsn: str, defaults: Mapping[str, str], *, writable: bool = True) -> str:
     """Build the DSN for a new connection: re-read its file, put the last working host first and apply `defaults`."""
     session_attrs = {"target_session_attrs": WRITABLE} if writable else {}
-    params = _parse_dsn(reload_secret(dsn))
+    params = _parse_dsn(reload_secret(dsn, is_valid=lambda new: can_replace_dsn(dsn, new)))
     return make_conninfo("", **{**defaults, **session_attrs, **_prefer_last_host(params)})
+
+
+def can_replace_dsn(old: str, new: str) -> bool:
+    """Refuse a DSN that is malformed or has lost its database name, for which libpq would use a default."""
+    try:
+        return "dbname" in _parse_dsn(new) or "dbname" not in _parse_dsn(old)
+    except psycopg.ProgrammingError:
+        return False
 
 
 def register_connection(connection: Connection, dsn: str) -> None:

@@ -20,18 +20,19 @@ import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from dataclasses import dataclass, field
 
+from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.settings.secret_kinds import MIN_LINK_KEY_LENGTH
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id, encode_id
 
-MIN_KEY_LENGTH = 32
 # Email programs exclude trailing punctuation from a link, so the token ends with hexadecimal digits.
 TOKEN = re.compile(r"([A-Za-z0-9_-]{2,342})([0-9a-f]{8})([0-9a-f]{32})")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CustomerLinks:
-    """Signs with the first of `keys`, and accepts a signature from any of them."""
+    """Signs with the first of `keys`, and accepts a signature from any of them. An entry can hold several keys."""
 
     base_url: str
     keys: tuple[str, ...] = field(repr=False)
@@ -41,32 +42,37 @@ class CustomerLinks:
         """Return None if the page is not enabled. Raises `Misconfigured` if a key is missing or too short."""
         if not settings.customer_url:
             return None
-        keys = tuple(settings.customer_link_keys.get_secret_value().split()) if settings.customer_link_keys else ()
-        if min(map(len, keys), default=0) < MIN_KEY_LENGTH:
+        keys = settings.customer_link_keys.get_secret_value() if settings.customer_link_keys else ""
+        if min(map(len, keys.split()), default=0) < MIN_LINK_KEY_LENGTH:
             raise Misconfigured(
-                f"customer_url requires customer_link_keys, with at least {MIN_KEY_LENGTH} characters in each key; "
-                "create a key with `openssl rand -hex 32`"
+                f"customer_url requires customer_link_keys, with at least {MIN_LINK_KEY_LENGTH} characters in each "
+                "key; create a key with `openssl rand -hex 32`"
             )
-        return cls(base_url=settings.customer_url.rstrip("/"), keys=keys)
+        return cls(base_url=settings.customer_url.rstrip("/"), keys=(keys,))
 
     def url(self, order_id: str, owner: str) -> str:
         """Return the URL for an encoded order ID and the order's `link_holder`."""
-        return f"{self.base_url}/{_token(self.keys[0], order_id, owner)}"
+        return f"{self.base_url}/{_token(self._current_keys()[0], order_id, owner)}"
 
     def order_id(self, token: str) -> str | None:
         """Return the encoded ID of the order that a token names, or None unless one of the keys signed the token."""
         match = TOKEN.fullmatch(token)
-        if match and any(hmac.compare_digest(match[3], _mac(key, "link", match[1] + match[2])) for key in self.keys):
+        if match and any(
+            hmac.compare_digest(match[3], _mac(key, "link", match[1] + match[2])) for key in self._current_keys()
+        ):
             return encode_id(urlsafe_b64decode(match[1] + "==").decode())
         return None
 
     def is_for(self, token: str, order_id: str, owner: str) -> bool:
         """Return whether the token was made for this order of this customer."""
-        return any(hmac.compare_digest(token, _token(key, order_id, owner)) for key in self.keys)
+        return any(hmac.compare_digest(token, _token(key, order_id, owner)) for key in self._current_keys())
 
     def sign(self, purpose: str, text: str) -> str:
         """Return a signature for a value that may become invalid at a key rotation, such as a cookie."""
-        return _mac(self.keys[0], purpose, text)
+        return _mac(self._current_keys()[0], purpose, text)
+
+    def _current_keys(self) -> list[str]:
+        return [key for entry in self.keys for key in reload_secret(entry).split()]
 
 
 def redact_tokens(text: str) -> str:

@@ -59,7 +59,7 @@ def reload_secret(text: str, *, is_valid: Callable[[str], bool] = bool) -> str:
     except (Misconfigured, OSError) as error:
         return _keep_latest(text, str(error))
     if content != text.latest and not (text.kind_of(content) == text.kind_of(text) and is_valid(content)):
-        return _keep_latest(text, f"{text.path}: the new value is invalid or needs a restart; run `orderwright doctor`")
+        return _keep_latest(text, f"{text.path}: the new value is invalid, or needs a restart")
     text.latest = content
     text.problem = ""
     return content

@@ -141,6 +141,7 @@ def health_checks(
                 storage.store(), storage.diagnosis(), settings.custom_steps, storage.key_store
             ),
             shop_code.CHECK: lambda: shop_code.examine(storage.diagnosis().shop_code()),
+            shop_code.SETTINGS_CHECK: lambda: _running_settings(runtime),
             "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),
             "startup": startup,
             # This is last, so that processes that were started just before `doctor` have time to register.
@@ -159,6 +160,12 @@ def health_checks(
             ),
         },
     )
+
+
+def _running_settings(runtime: Runtime) -> Iterator[Finding]:
+    if workers := runtime.storage.diagnosis().shop_code():
+        with suppress(Misconfigured):  # the check `master key` reports a wrong key, or a login without access to keys
+            yield from shop_code.examine_settings(workers, runtime.setting_fingerprints())
 
 
 def _pauses(runtime: Runtime, live: EffectiveSettings) -> Iterator[Finding]:
@@ -253,6 +260,7 @@ def _scan_checks(runtime: Runtime) -> Iterator[Checks]:
         data["projectors"] = lambda: installation.projectors(
             storage.projections().status(), temporary.coordination.held
         )
+        del data[shop_code.SETTINGS_CHECK]  # this process has its settings from its own start, and for its own role
         data["step queues"] = step_queues
         del data["bottleneck"]  # it never reports a problem
         yield replace(rare, disks=frequent.disks, database=frequent.database, broker=broker, data=data)

@@ -127,7 +127,7 @@ class Cli:
         self.start_logging()
         from orderwright.entrypoints.bootstrap import Runtime
 
-        with Runtime(self.settings) as runtime:
+        with Runtime(self.settings, origins=self.loaded[1]) as runtime:
             runtime.maintenance.on_database_created(self._report_new_database)
             yield runtime
 

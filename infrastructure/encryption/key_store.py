@@ -70,6 +70,10 @@ class EnvelopeKeyStore:
         """Return the keyed hash that links an email address to a key."""
         return self._hash(f"email {normalize_email(email)}")
 
+    def setting_hash(self, text: str) -> str:
+        """Return a keyed hash of a setting's value. Rotating the master key does not change it."""
+        return self._hash(f"setting {text!a}")[:8].hex()
+
     def fetch(self, owners: Iterable[str]) -> Mapping[str, PersonKey | None]:
         """Load any uncached keys in one query and return the cache. Destroyed keys map to None."""
         current = self._current_cache()

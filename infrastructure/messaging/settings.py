@@ -14,6 +14,7 @@ from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.loopback import is_loopback
 from orderwright.application.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
 from orderwright.domain.errors import Misconfigured
+from orderwright.infrastructure.postgres_failover import can_replace_dsn
 
 KIND_BY_SCHEME: dict[str, Literal["amqp", "memory", "pgmq"]] = {
     "amqp": "amqp",
@@ -70,10 +71,19 @@ class BrokerSettings:
     @property
     def current_url(self) -> str:
         """The URL, re-read if file-backed. An invalid URL is ignored, and changing the scheme requires a restart."""
-        latest = reload_secret(self.url)
+        return reload_secret(self.url, is_valid=self._is_compatible)
+
+    def _is_compatible(self, url: str) -> bool:
         scheme = self.url.partition("://")[0]
-        is_compatible = latest.startswith(f"{scheme}://") and (scheme != "pgmq" or _is_valid_dsn(_as_libpq(latest)))
-        return latest if is_compatible else self.url
+        if not url.startswith(f"{scheme}://"):
+            return False
+        if scheme == "pgmq":
+            return can_replace_dsn(_as_libpq(self.url), _as_libpq(url))
+        try:
+            nodes = [urlsplit(node.strip()) for node in url.split(";") if node.strip()]
+            return all(node.hostname and node.port != 0 for node in nodes)
+        except ValueError:  # in a truncated URL, the password takes the place of the port
+            return False
 
     @property
     def nodes(self) -> tuple[str, ...]:

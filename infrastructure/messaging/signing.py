@@ -9,30 +9,25 @@ To replace a key, complete each step on every host before starting the next step
 2. Move the new key to the top of the file.
 3. Remove the old key.
 
-Each process checks the file for changes once per second. If the file is unreadable, the process keeps its current keys.
+Each process rereads the file for every message. If the file is unreadable or invalid, the process keeps its current keys.
 """
 
 import hmac
 import re
-import threading
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import lru_cache
 from pathlib import Path
-from time import monotonic
 
 import orjson
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.files.text_files import UnreadableTextError, read_text
+from orderwright.application.files.secret_files import FileText, reload_secret
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Misconfigured
-
-log = get_logger(__name__)
 
 KEY, SIGNATURE = "ow-key", "ow-signature"
 HEADER_PREFIX = "ow"
 MIN_SECRET_LENGTH = 32
-RELOAD_INTERVAL_S = 1.0
 
 _LINE = re.compile(r"([A-Za-z0-9._-]{1,32})\s+(\S+)")
 
@@ -41,11 +36,11 @@ class Keyring:
     """Signing keys that are loaded from a file and reloaded when it changes. Thread-safe."""
 
     def __init__(self, path: Path) -> None:
-        self._path = path
-        self._lock = threading.Lock()
-        self._file_version = _file_version(path)
-        self._keys = read_keys(path)
-        self._next_reload = monotonic() + RELOAD_INTERVAL_S
+        try:
+            self._text = FileText.read(path, is_multiline=True)
+        except Misconfigured as error:
+            raise Misconfigured(f"message_keys_file {error}") from None
+        _parse_keys(self._text, path)
 
     def sign(self, message: Outbound) -> Outbound:
         """Return a copy of the message with key ID and signature headers."""
@@ -76,36 +71,21 @@ class Keyring:
         return self.signature_error(as_signed)
 
     def _current(self) -> Mapping[str, bytes]:
-        with self._lock:
-            if monotonic() >= self._next_reload:
-                self._next_reload = monotonic() + RELOAD_INTERVAL_S
-                self._reload()
-            return self._keys
+        return _parse_keys(reload_secret(self._text, is_valid=self._is_valid), self._text.path)
 
-    def _reload(self) -> None:
-        version = _file_version(self._path)
-        if version == self._file_version:
-            return
-        self._file_version = version
+    def _is_valid(self, text: str) -> bool:
         try:
-            self._keys = read_keys(self._path)
-        except Misconfigured as error:
-            log.error("cannot reload signing keys; keeping the previous ones: %s", error)  # noqa: TRY400 - no traceback
-        else:
-            log.info("reloaded signing keys: %s; signing with the first", ", ".join(self._keys))
+            _parse_keys(text, self._text.path)
+        except Misconfigured:
+            return False
+        return True
 
 
-def read_keys(path: Path) -> Mapping[str, bytes]:
-    """Read secrets by key ID, in file order. Raises `Misconfigured`, never quoting a secret."""
-    try:
-        lines = read_text(path).splitlines()
-    except (OSError, UnreadableTextError) as error:
-        raise Misconfigured(
-            f"message_keys_file {path}: {type(error).__name__} while reading the file; check its path, "
-            "permissions and encoding"
-        ) from None
+@lru_cache(maxsize=4)
+def _parse_keys(text: str, path: Path) -> Mapping[str, bytes]:
+    """Return the secrets by key ID, in file order. Raises `Misconfigured`, never quoting a secret."""
     keys: dict[str, bytes] = {}
-    for number, line in enumerate(lines, 1):
+    for number, line in enumerate(text.splitlines(), 1):
         if line.strip() and not line.lstrip().startswith("#"):
             name, secret = _parse_key(line.strip(), f"message_keys_file {path}, line {number}")
             if name in keys:
@@ -128,15 +108,6 @@ def _parse_key(line: str, location: str) -> tuple[str, bytes]:
             "`openssl rand -hex 32`)"
         )
     return match[1], match[2].encode()
-
-
-def _file_version(path: Path) -> tuple[int, int, int] | None:
-    """Return a value that changes when the file is modified or replaced."""
-    try:
-        stat = path.stat()
-    except OSError:
-        return None
-    return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
 
 def _signing_input(message: Inbound | Outbound, headers: Mapping[str, object]) -> bytes:

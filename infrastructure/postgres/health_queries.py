@@ -91,7 +91,7 @@ class HealthQueries:
         return bool(self._fetch_one("is_stopped")[0])
 
     def shop_code(self) -> list[tuple[str, dict[str, str]]]:
-        """Return the name of each running worker, and the description of its custom steps and business rules."""
+        """Return the name of each running worker, and the description of its custom steps, rules and settings."""
         return [(name, described) for name, described in self._rows("shop_code")]
 
     def saturated_services(self) -> list[port.SaturatedService]:

@@ -39,6 +39,7 @@ log = get_logger()
 
 WATCHDOG_INTERVAL_S = 1.0
 IN_FLIGHT_WAIT_S = 0.5  # short enough to detect hung calls
+REPORT_INTERVAL_S = 2.0
 IDLE_WAIT_S = 5.0  # short enough to keep the heartbeat fresh
 INTERVAL_S = 2.0
 
@@ -57,7 +58,7 @@ class StepWorker:
     """A worker that executes jobs until it is stopped and has drained.
 
     `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services`,
-    `ceilings` and `encrypt_note`, see `CallDispatcher`. `on_registered` is called once for each new lease.
+    `ceilings` and `encrypt_note`, see `CallDispatcher`. `report` is called for each new lease, and then periodically.
     """
 
     def __init__(  # noqa: PLR0913 - the keyword arguments are optional
@@ -78,7 +79,7 @@ class StepWorker:
         ceilings: Mapping[str, int] | None = None,
         save_saturation: SaveSaturation = lambda _owner, _services: None,
         encrypt_note: NoteEncryptor | None = None,
-        on_registered: Callable[[LeaseOwner], None] = lambda _owner: None,
+        report: Callable[[LeaseOwner], None] = lambda _owner: None,
         running_calls: RunningCalls | None = None,
     ) -> None:
         breakers = breakers or AllClosed()
@@ -126,7 +127,8 @@ class StepWorker:
         self._saturation = SaturationReporter(
             lambda: self.calls.saturated(self.loop.deferred_services()), save_saturation
         )
-        self._on_registered = on_registered
+        self._report = report
+        self._next_report_at = 0.0
         self._reported_owner: LeaseOwner | None = None
         self._settings = settings
         self._latest_settings = settings
@@ -233,8 +235,9 @@ class StepWorker:
 
     def _report_registration(self) -> None:
         owner = self.lease.current
-        if owner != self._reported_owner:
-            self._on_registered(owner)
+        if owner != self._reported_owner or time.monotonic() >= self._next_report_at:
+            self._report(owner)
+            self._next_report_at = time.monotonic() + REPORT_INTERVAL_S
             self._reported_owner = owner
 
     def _apply_settings(self) -> None:

@@ -17,10 +17,10 @@ class Gateway:
     """Implements `PaymentGateway`, `PaymentReader` and `PaymentListing`."""
 
     def __init__(self, options: ow.Options) -> None:
-        self._api = Api(options.require("url"), options.require("api_key"))
+        self._api = Api(options.require("url"), lambda: options.require("api_key"))
 
     def mode(self) -> str:
-        return "test" if self._api.key.startswith("test_") else "live"
+        return "test" if self._api.key().startswith("test_") else "live"
 
     def close(self) -> None:
         self._api.close()

@@ -2,6 +2,7 @@
 
 # ruff: noqa: ANN401 - JSON values
 
+from collections.abc import Callable
 from typing import Any
 
 import urllib3
@@ -10,10 +11,11 @@ from orderwright import adapters as ow
 
 
 class Api:
-    def __init__(self, url: str, key: str) -> None:
+    def __init__(self, url: str, key: Callable[[], str]) -> None:
+        key()  # reports a missing key at startup
         self.key = key
         self._url = url
-        self._pool = urllib3.PoolManager(maxsize=16, timeout=4, retries=False, headers={"Authorization": key})
+        self._pool = urllib3.PoolManager(maxsize=16, timeout=4, retries=False)
 
     def get(self, path: str, **query: object) -> Any:
         return self._request("GET", path, fields=query)
@@ -26,7 +28,9 @@ class Api:
 
     def _request(self, method: str, path: str, **content: Any) -> Any:
         try:
-            response = self._pool.request(method, f"{self._url}/{path}", **content)
+            response = self._pool.request(
+                method, f"{self._url}/{path}", headers={"Authorization": self.key()}, **content
+            )
         except urllib3.exceptions.ConnectTimeoutError as error:  # includes a refused connection
             raise ow.Unavailable("cannot connect to Examplepay") from error
         except urllib3.exceptions.HTTPError as error:

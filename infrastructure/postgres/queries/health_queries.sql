@@ -259,7 +259,7 @@ WHERE h.expires_at > clock_timestamp()
 
 -- name: shop_code
 SELECT h.name, h.shop_code FROM holders h
-WHERE h.expires_at > clock_timestamp() AND h.shop_code IS NOT NULL
+WHERE h.expires_at > clock_timestamp() AND h.shop_code IS NOT NULL AND NOT holder_is_gone(h.id)
 ORDER BY h.name
 
 -- name: processes

@@ -115,12 +115,12 @@ class Client:
         self.now = datetime.min.replace(tzinfo=UTC)
         self.served_version = API_VERSION
         self._sleep = context.sleep
-        self._pool = self._new_pool()
         self._token, self._renew_at = "", 0.0
+        self._pool = self._new_pool(headers=lambda: {"X-Shopify-Access-Token": self._token} if self._token else {})
         self._bucket: _Bucket | None = None
         self._answered_at = 0.0
         self._costs: dict[str, float] = {}
-        context.exit_stack.callback(lambda: self._pool.close())  # noqa: PLW0108 - a new token replaces the pool
+        context.exit_stack.callback(self._pool.close)
 
     def call(self, query: str, expected: type[T], variables: Mapping[str, object] | None = None, size: int = 1) -> T:
         """Execute an operation and return its only field. `size` is the number to which its cost is proportional."""
@@ -192,10 +192,7 @@ class Client:
         if not self._settings.token and (renew or not token or monotonic() >= self._renew_at):
             grant = self._request_token()
             token, self._renew_at = grant.access_token, monotonic() + 0.9 * grant.expires_in
-        if token != self._token:
-            pool = self._new_pool(headers={"X-Shopify-Access-Token": token})
-            self._pool.close()
-            self._pool, self._token = pool, token
+        self._token = token
 
     def _request_token(self) -> _Grant:
         """Use the client credentials grant. Raises `Unavailable`, because the caller's request is not sent."""
@@ -214,7 +211,7 @@ class Client:
             raise Unavailable(f"Shopify issued no access token (status {response.status}); {advice}") from None
 
     def _new_pool(
-        self, *, headers: Mapping[str, str] | None = None, content_type: str = "application/json"
+        self, *, headers: Callable[[], Mapping[str, str]] | None = None, content_type: str = "application/json"
     ) -> ConnectionPool:
         url, timeout_s = self._settings.url, self._settings.timeout_s
         return ConnectionPool(url, threads=1, deadline_s=timeout_s, headers=headers, content_type=content_type)

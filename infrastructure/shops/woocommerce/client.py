@@ -76,8 +76,11 @@ class Client:
         self._credentials = settings.key.get_secret_value(), settings.secret.get_secret_value()
         self._base = f"{settings.url.rstrip('/')}/wp-json/wc/v3"
         self._headers: dict[str, str] = {}
-        self._pool = self._new_pool()
-        context.exit_stack.callback(lambda: self._pool.close())  # noqa: PLW0108 - new credentials replace the pool
+        # PHP's own web server sends no length. A truncated reply is noticed, because it is not valid JSON.
+        self._pool = ConnectionPool(
+            self._base, threads=1, deadline_s=settings.timeout_s, headers=lambda: self._headers, until_close=True
+        )
+        context.exit_stack.callback(self._pool.close)
 
     def get(self, path: str, **query: object) -> Resource:
         return _resource(self.request(path, query)[0])
@@ -168,18 +171,8 @@ class Client:
             return oauth | {"oauth_signature": b64encode(signature).decode()}
         if self._settings.keys_in_url:
             return {"consumer_key": key, "consumer_secret": secret}
-        headers = {"authorization": f"Basic {b64encode(f'{key}:{secret}'.encode()).decode()}"}
-        if headers != self._headers:
-            self._pool.close()
-            self._headers = headers
-            self._pool = self._new_pool()
+        self._headers = {"authorization": f"Basic {b64encode(f'{key}:{secret}'.encode()).decode()}"}
         return {}
-
-    def _new_pool(self) -> ConnectionPool:
-        """PHP's own web server sends no length. A truncated reply is noticed, because it is not valid JSON."""
-        return ConnectionPool(
-            self._base, threads=1, deadline_s=self._settings.timeout_s, headers=self._headers, until_close=True
-        )
 
 
 def decode(response: HttpResponse) -> object:

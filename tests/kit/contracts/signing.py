@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.ports.messaging import Outbound
-from orderwright.infrastructure.messaging import signing
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
@@ -20,8 +19,7 @@ class SigningContract:
     """Subclasses provide the fixtures `broker` (without signing keys) and `queue`."""
 
     @pytest.fixture
-    def keys(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-        monkeypatch.setattr(signing, "RELOAD_INTERVAL_S", 0.0)
+    def keys(self, tmp_path: Path) -> Path:
         path = tmp_path / "keys"
         path.write_text(f"# ours\n{OLD}\n")
         return path

@@ -16,6 +16,7 @@ from unittest.mock import patch
 import pytest
 
 from orderwright.application.doctor.etcd import check_cluster
+from orderwright.application.files.secret_files import FileText
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.cli.exit_codes import REFUSED, exit_code
 from orderwright.infrastructure.etcd import health
@@ -322,6 +323,19 @@ def test_doctor_fails_only_if_the_user_cannot_read(with_users: EtcdCluster, pref
     finding = findings.pop(check)
     assert (finding.state, "READWRITE" in finding.fix) == (state, True)
     assert "fail" not in {other.state for other in findings.values()}
+
+
+def test_the_next_login_uses_the_current_password_from_a_file(with_users, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("orderwright.infrastructure.etcd.transport.LOGIN_RETRY_S", 0.0)
+    cert, key = with_users.certificates.nameless_client()
+    path = tmp_path / "password"
+    path.write_text("revoked")
+    login = {"cert": cert, "key": key, "user": "orderwright", "password": FileText.read(path)}
+    with closing(tls_client(with_users, prefix="our", **login)) as client:
+        with pytest.raises(Misconfigured):
+            client.get(client.key("a"))
+        path.write_text("hunter2")
+        assert not client.get(client.key("a")).entries
 
 
 def test_authentication_requires_a_password_and_a_certificate_without_common_name(with_users: EtcdCluster) -> None:

@@ -48,7 +48,12 @@ def test_rotated_pgmq_url_is_used_for_the_next_connection(module_database: str, 
 
 @pytest.mark.parametrize(
     ("before", "invalid"),
-    [("amqps://u:old@mq:5671/v", "amqp://u:new@mq:5672/v"), ("pgmq://u:old@db/q", "pgmq://u:n%zzew@db/q")],
+    [
+        ("amqps://u:old@mq:5671/v", "amqp://u:new@mq:5672/v"),
+        ("pgmq://u:old@db/q", "pgmq://u:n%zzew@db/q"),
+        ("amqps://u:old@mq:5671/v", "amqps://u:ne"),
+        ("pgmq://u:old@db/q", "pgmq://"),
+    ],
 )
 def test_rotated_url_is_ignored_if_invalid_or_of_another_scheme(tmp_path: Path, before: str, invalid: str) -> None:
     path = tmp_path / "broker"
@@ -56,3 +61,7 @@ def test_rotated_url_is_ignored_if_invalid_or_of_another_scheme(tmp_path: Path, 
     settings = BrokerSettings(url=FileText.read(path))
     path.write_text(invalid)
     assert settings.current_url == before
+    rotated = before.replace("old", "new")
+    for content in (rotated, invalid):
+        path.write_text(content)
+        assert settings.current_url == rotated

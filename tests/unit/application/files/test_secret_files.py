@@ -1,5 +1,6 @@
 """Tests for loading and rotating file-backed secrets."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -63,6 +64,13 @@ def test_invalid_or_missing_file_keeps_the_original_secret(secret: Path) -> None
         assert reload_secret(dsn) == "postgresql://u:hunter2@h/d"
     secret.unlink()
     assert reload_secret(dsn) == "postgresql://u:hunter2@h/d"
+
+
+def test_a_named_pipe_is_not_read_again(secret: Path) -> None:
+    dsn = FileText.read(secret)
+    secret.unlink()
+    os.mkfifo(secret)
+    assert reload_secret(dsn) == dsn
 
 
 def test_deleted_file_keeps_the_last_rotated_secret(secret: Path) -> None:

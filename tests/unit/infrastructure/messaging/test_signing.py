@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.messaging.signing import Keyring, read_keys
+from orderwright.infrastructure.messaging.signing import Keyring
 
 SECRET = "s" * 32
 
@@ -49,20 +49,20 @@ def test_invalid_key_file_is_rejected_without_leaking_secrets(tmp_path: Path, te
     path = tmp_path / "keys"
     path.write_text(text)
     with pytest.raises(Misconfigured, match=why) as caught:
-        read_keys(path)
+        Keyring(path)
     assert "short-secret" not in str(caught.value)
     assert SECRET not in str(caught.value)
 
 
 def test_missing_key_file_is_rejected(tmp_path: Path) -> None:
-    with pytest.raises(Misconfigured, match="FileNotFoundError"):
+    with pytest.raises(Misconfigured, match="message_keys_file .*none: No such file"):
         Keyring(tmp_path / "none")
 
 
 def test_keys_are_read_in_file_order(tmp_path: Path) -> None:
     path = tmp_path / "keys"
     path.write_text(f"# new\n  b.2 {SECRET}b  \n\na-1 {SECRET}a\n")
-    assert list(read_keys(path)) == ["b.2", "a-1"]
+    assert list(Keyring(path)._current()) == ["b.2", "a-1"]
 
 
 def test_signature_format_is_stable(keyring: Keyring) -> None:
