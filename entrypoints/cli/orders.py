@@ -1,5 +1,6 @@
-"""`orderwright orders list|show|timeline|emails`: the read-only commands that inspect orders."""
+"""`orderwright orders list|show|timeline|emails|export`: the read-only commands that inspect orders."""
 
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -450,3 +451,31 @@ def _format_items(values: list[Any], currency: str) -> Iterator[str]:
                 yield f"{name}: {text}"
             case _:
                 yield str(value)
+
+
+@command(app, "export")
+def export(
+    cli: Cli,
+    order_id: OrderId,
+    *,
+    new_id: Annotated[
+        str | None, typer.Option("--id", help="order ID of the copy; by default, TEST- and a hash of the real ID")
+    ] = None,
+    token: Annotated[str, typer.Option(help="payment token of the copy")] = "tok_visa_4242",  # noqa: S107 - a test token
+) -> None:
+    """Print an order as it was submitted, with its personal data, free texts and payment token replaced.
+
+    Submit the JSON document in a test or on staging to reproduce a problem. It does not contain later changes.
+    """
+    from orderwright.application.orders.order_export import export_order
+    from orderwright.application.queries.point_in_time import order_events
+
+    encoded_id = parse_id(order_id, "ORDER")
+    if new_id is not None and parse_id(new_id, "--id") == encoded_id:
+        raise Usage("--id must differ from the real ID, or the copy would use the real order's idempotency keys")
+    with cli.runtime() as runtime:
+        placed = order_events(runtime.storage.store(), encoded_id)[0].event
+        person = runtime.storage.key_store().decrypt_person(placed.person)
+    sys.stdout.buffer.write(export_order(placed, person, token=token, order_id=new_id) + b"\n")
+    if person is None:
+        cli.echo("the customer's data was erased, so the copy is a guest order without contact details or texts")

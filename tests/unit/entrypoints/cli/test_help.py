@@ -25,7 +25,7 @@ GROUPS = {
     "steps": {"list", "complete", "add", "repeat", "skip", "retry"},
     "rules": {"preview"},
     "orders": {
-        *("list", "show", "timeline", "emails"),
+        *("list", "show", "timeline", "emails", "export"),
         *("cancel", "hold", "release", "change", "edit", "collect", "parcel", "resend"),
     },
     "attention": {"list", "dismiss", "settle"},
