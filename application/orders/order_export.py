@@ -53,7 +53,9 @@ def _order_fields(placed: OrderPlaced) -> Document:
         "shipping_tax": min(placed.included_shipping_tax, placed.shipping.amount),
         "total": placed.total.amount,
         "tax_in_total": placed.tax_in_total,
-        "fees": [{"name": DUTIES_FEE if fee.name == DUTIES_FEE else "Test fee", "amount": fee.amount} for fee in placed.fees],
+        "fees": [
+            {"name": DUTIES_FEE if fee.name == DUTIES_FEE else "Test fee", "amount": fee.amount} for fee in placed.fees
+        ],
         "settled": [
             {"by": _payer(part.by, placed.shop), "amount": part.amount, "paid_later": part.paid_later}
             for part in placed.settled

@@ -76,6 +76,7 @@ class MissingStepRow(NamedTuple):
     step: str
     dependency: str
     part: int
+    ordinal: int
 
 
 class UnallocatedRow(NamedTuple):

@@ -206,7 +206,7 @@ def random_amounts(random):
 
 def test_any_tax_and_discount_give_the_same_prices_again():
     random = Random(1)
-    is_identical = []
+    valid = 0
     for _ in range(3000):
         try:
             real = to_placed(parsed(random_amounts(random)), NOON)
@@ -214,7 +214,13 @@ def test_any_tax_and_discount_give_the_same_prices_again():
             continue
         copy = to_placed(parse_order(export_order(real, None, token="tok")), NOON)
         assert (copy.total, copy.shipping, copy.fees) == (real.total, real.shipping, real.fees)
-        assert [line.amount for line in copy.lines] == [line.amount for line in real.lines]
-        is_identical.append((copy.lines, copy.tax, copy.discount) == (real.lines, real.tax, real.discount))
-    assert len(is_identical) > 1000
-    assert is_identical.count(False) == 0
+        assert (copy.lines, copy.tax, copy.discount) == (real.lines, real.tax, real.discount)
+        valid += 1
+    assert valid > 1000
+
+
+def test_a_discount_that_rounds_differently_stays_included_in_the_prices(production):
+    lines = [CUP | {"amount": 600, "added_tax": 5}, CUP | {"amount": 600}, CUP | {"amount": 200}]
+    submit(production, document(*lines, tax=6, discount=11, total=1695))
+    copy = exported(production)
+    assert ([line["amount"] for line in copy["lines"]], copy["total"]) == ([601, 596, 198], 1695)

@@ -58,7 +58,7 @@ def test_an_edited_order_is_exported_as_it_was_submitted(pipeline, tmp_path):
 
 def test_the_fixture_accepts_the_order_of_an_erased_customer(pipeline):
     pipeline.run_until_idle()
-    run("customers erase private --yes")
+    run("customers erase private --reason requested --yes")
     order = json.loads(run("orders export WEB-1001 --id COPY-1 --token tok_other"))
     assert (order["payment"], "customer_id" in order) == ({"token": "tok_other"}, False)
     pipeline.client.submit(order)

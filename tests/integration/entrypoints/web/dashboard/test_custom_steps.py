@@ -15,6 +15,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import custom_steps
 from orderwright.entrypoints.web.dashboard.app import Dashboard
+from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from tests.kit.orders import order_document
 from tests.kit.web.browser import Browser, ParsedPage
 
@@ -187,3 +188,23 @@ def test_a_step_that_is_a_dead_letter_has_the_badge_failed(pipeline, staff):
         page = staff.get(path).text
         assert ('danger">failed<' in page, ">running<" in page) == (True, False), path
     assert ">failed<" not in staff.get("/order/o1").text
+
+
+@pytest.mark.parametrize("missing", ["run", "undo"])
+def test_a_step_that_no_worker_has_needs_attention_and_can_be_skipped(request, monkeypatch, missing):
+    lacking = (ENGRAVING.name, missing == "undo")
+    monkeypatch.setattr(CustomStepCaller, "can_call", lambda _self, call: (call.name, call.undo) != lacking)
+    pipeline = request.getfixturevalue("pipeline")
+    staff = request.getfixturevalue("staff")
+    if missing == "undo":
+        execute(pipeline, CancelOrder("o1"))
+    assert "/order/o1" not in staff.page("/attention").links
+
+    pipeline.advance_time(timedelta(minutes=6))
+    pipeline.run_until_idle()
+    assert "/order/o1" in staff.page("/orders?stuck=1").links
+    assert "custom_steps" in staff.page("/order/o1").text
+    staff.follow(staff.submit("/attention", "/skip-step/", note="done manually"))
+    pipeline.advance_time(timedelta(seconds=10))
+    assert engraving(pipeline).status == ("skipped" if missing == "run" else "cancelled")
+    assert "/order/o1" not in staff.page("/attention").links
