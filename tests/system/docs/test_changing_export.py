@@ -24,6 +24,11 @@ def orderwright_server(postgres_server):
 
 
 @pytest.fixture
+def orderwright_settings():
+    return {}
+
+
+@pytest.fixture
 def pipeline(request, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     pipeline = request.getfixturevalue("orderwright_pipeline")

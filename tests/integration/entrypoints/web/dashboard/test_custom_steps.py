@@ -198,13 +198,13 @@ def test_a_step_that_no_worker_has_needs_attention_and_can_be_skipped(request, m
     staff = request.getfixturevalue("staff")
     if missing == "undo":
         execute(pipeline, CancelOrder("o1"))
-    assert "/order/o1" not in staff.page("/attention").links
+    assert "custom_steps" not in staff.page("/attention").text
 
     pipeline.advance_time(timedelta(minutes=6))
     pipeline.run_until_idle()
-    assert "/order/o1" in staff.page("/orders?stuck=1").links
+    assert f"could not {missing} the step" in staff.page("/orders?stuck=1").text.lower()
     assert "custom_steps" in staff.page("/order/o1").text
     staff.follow(staff.submit("/attention", "/skip-step/", note="done manually"))
     pipeline.advance_time(timedelta(seconds=10))
     assert engraving(pipeline).status == ("skipped" if missing == "run" else "cancelled")
-    assert "/order/o1" not in staff.page("/attention").links
+    assert "custom_steps" not in staff.page("/attention").text
