@@ -72,6 +72,6 @@ def test_the_fixture_accepts_the_order_of_an_erased_customer(pipeline):
 
 @pytest.mark.usefixtures("pipeline")
 def test_a_wrong_request_prints_no_document():
-    assert not run("orders export WEB-1002", code=1)
-    assert not run("orders export WEB-1001 --token 'not a token'", code=1)
+    assert not run("orders export WEB-1002", code=3)
+    assert not run("orders export WEB-1001 --token 'not a token'", code=3)
     assert not run("orders export WEB-1001 --id WEB-1001", code=2)

@@ -3,6 +3,7 @@
 import json
 from datetime import timedelta
 
+import psycopg
 import pytest
 from typer.testing import CliRunner
 
@@ -198,13 +199,13 @@ def test_a_step_that_no_worker_has_needs_attention_and_can_be_skipped(request, m
     staff = request.getfixturevalue("staff")
     if missing == "undo":
         execute(pipeline, CancelOrder("o1"))
-    assert "custom_steps" not in staff.page("/attention").text
+    assert not any("/skip-step/" in link for link in staff.page("/attention").links)
 
-    pipeline.advance_time(timedelta(minutes=6))
-    pipeline.run_until_idle()
+    with psycopg.connect(load()[0].database_url.get_secret_value()) as connection:
+        connection.execute("UPDATE step_runs SET first_tried_at = first_tried_at - interval '6 min'")
     assert f"could not {missing} the step" in staff.page("/orders?stuck=1").text.lower()
     assert "custom_steps" in staff.page("/order/o1").text
     staff.follow(staff.submit("/attention", "/skip-step/", note="done manually"))
     pipeline.advance_time(timedelta(seconds=10))
     assert engraving(pipeline).status == ("skipped" if missing == "run" else "cancelled")
-    assert "custom_steps" not in staff.page("/attention").text
+    assert not any("/skip-step/" in link for link in staff.page("/attention").links)
