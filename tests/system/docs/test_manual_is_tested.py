@@ -69,7 +69,12 @@ TESTED = {
         "system/deploy/test_one_server.py",
         "system/deploy/test_going_live.py",
     ),
-    "docs/operations/changes.md": (3, "system/docs/test_changing_keys.py", "system/docs/test_changing_steps.py"),
+    "docs/operations/changes.md": (
+        4,
+        "system/docs/test_changing_export.py",
+        "system/docs/test_changing_keys.py",
+        "system/docs/test_changing_steps.py",
+    ),
     "docs/operations/cluster.md": (
         8,
         "system/deploy/test_patroni.py",
