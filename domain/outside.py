@@ -111,7 +111,8 @@ ANOTHER_ORDER = "payment_of_another_order"
 INVOICE_NOT_READABLE = "invoice_not_readable"
 INVOICE_NOT_SUPPORTED = "invoice_not_supported"
 NOTHING_PAID = "checkout_without_payment"
-UNVERIFIED = frozenset({INVOICE_NOT_READABLE, INVOICE_NOT_SUPPORTED})
+PROVIDER_CHANGED = "provider_changed"
+UNVERIFIED = frozenset({INVOICE_NOT_READABLE, INVOICE_NOT_SUPPORTED, PROVIDER_CHANGED})
 """Soft decline codes: the customer completed the checkout and may have paid, but the payment cannot be verified."""
 
 
@@ -617,6 +618,16 @@ class LostCalls(Struct, frozen=True, kw_only=True):
     picking: tuple[int, ...] = ()
 
 
+class CompareProviders(Struct, frozen=True, kw_only=True):
+    """Request to wait while the worker finds out whether a service has another provider. No adapter receives it."""
+
+    service: str
+
+
+class ProvidersCompared(Struct, frozen=True, kw_only=True):
+    """The response to `CompareProviders`. The job then starts again."""
+
+
 PaymentRequest = AuthorizePayment | CapturePayment | VoidPayment | RefundPayment
 PaymentAnswer = (
     PaymentAuthorized | PaymentDeclined | PaymentCaptured | PaymentVoided | PaymentRefunded | Refused | Pending
@@ -725,6 +736,7 @@ Request = (
     AssessRisk
     | ReadPayments
     | FindLostCalls
+    | CompareProviders
     | PaymentRequest
     | ParcelRequest
     | PickRequest
@@ -737,6 +749,7 @@ Answer = (
     RiskVerdict
     | PaymentStates
     | LostCalls
+    | ProvidersCompared
     | PaymentAnswer
     | ParcelAnswer
     | PickAnswer

@@ -44,6 +44,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.RETURN_LABEL: HealthCheck("return labels"),
     Kind.EDIT: HealthCheck("refused edits"),
     Kind.CUSTOM_STEP: HealthCheck("refused or late steps"),
+    Kind.PROVIDER_CHANGE: HealthCheck("changed providers", "fail"),
     Kind.HOLD: HealthCheck("holds"),
     Kind.FAILED_EMAIL: HealthCheck("failed email"),
     Kind.INTERNAL_ERROR: HealthCheck("internal errors"),

@@ -28,6 +28,7 @@ from orderwright.domain.process.payments.amount_due import expected_transfer
 from orderwright.domain.process.payments.refund_decisions import jobs_in_question
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.process.providers.attention import provider_change_items
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.returns import ReturnStatus
@@ -73,7 +74,8 @@ def describe_status(  # noqa: PLR0913 - the order's state, and that of whatever 
     """
     work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
     status = (
-        _stuck(order, view, jobs, stalled)
+        _awaits_provider(view)
+        or _stuck(order, view, jobs, stalled)
         or _running(work, worker)
         or _blocked_by_breaker(jobs, breakers, now)
         or _due(work, now)
@@ -179,6 +181,11 @@ def _dead_lettered(view: OrderView, jobs: Sequence[JobRow]) -> BlockingReason:
     message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
     for_staff = f"Orderwright could not {in_words(_step(dead))}, and has stopped trying."
     return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
+
+
+def _awaits_provider(view: OrderView) -> BlockingReason | None:
+    item = next(provider_change_items(view), None)
+    return BlockingReason("stuck", f"{item.problem}.") if item else None
 
 
 def _stuck(order: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stalled: str) -> BlockingReason | None:

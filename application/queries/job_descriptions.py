@@ -17,6 +17,7 @@ _JOBS: Mapping[type, str] = {
     meanings.SyncWhilePicking: "check the payment during picking",
     meanings.ExpireHold: "expire a hold",
     meanings.CheckAuthorization: "check the expiring authorization",
+    meanings.AwaitProvider: "check whether the former provider is configured again",
     meanings.PollLabel: "poll a label of parcel {job.parcel}",
     meanings.CheckLatestLabel: "check the label of parcel {job.parcel}",
     meanings.RecheckLabel: "check a label of parcel {job.parcel} again",

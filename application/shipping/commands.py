@@ -28,8 +28,10 @@ from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped, parcel_moves
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import Changes, after, on_fulfillment, on_order
+from orderwright.domain.process.core.providers import PAYMENT
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.payments.cash_on_delivery import report_unpaid_replacement
+from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
@@ -219,7 +221,7 @@ class _PickupReport(WarehouseReport):
                 "the warehouse, mark it as shipped instead"
             )
         order = view.order
-        must_wait = order.holds or order.cancelling or order.editing or not parcel.picking
+        must_wait = order.holds or order.cancelling or order.editing or waits_for(view, PAYMENT) or not parcel.picking
         if (must_wait or blocks(view, "dispatch", number)) and not parcel.handed_over:
             raise CommandRefused(
                 f"parcel {number} must not be given to the customer, because the order is on hold, cancelled or "

@@ -18,6 +18,7 @@ from datetime import datetime, timedelta
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.state import outcome_of
+from orderwright.domain.outside import PROVIDER_CHANGED
 from orderwright.domain.process.accounts.balance import refunds_due
 from orderwright.domain.process.accounts.capture_amounts import parcel_value
 from orderwright.domain.process.core.jitter import jitter
@@ -43,6 +44,7 @@ from orderwright.domain.process.core.jobs import LIST_RECHECK, RECHECK_JITTER, D
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.core.providers import PAYMENT
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import expiry, timing
@@ -50,6 +52,7 @@ from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.payments.amount_notices import is_latest_notice_current
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
+from orderwright.domain.process.providers.waiting import waits_for, without_waiting_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.text_changes import service_has_old_texts
@@ -81,9 +84,15 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - During a fraud review, a capture waits until a day before the authorization expires.
     - While an order waits for its current status from the payment provider, no step starts that moves money or goods.
     - After a database restore, an order waits until it has been compared with the providers.
+    - If a provider was replaced while the order has unfinished work there, the jobs that depend on it wait.
     """
     if view.order.placed is None:
         return frozenset()
+    jobs = _all_jobs(view, policy)
+    return without_waiting_jobs(view, jobs) if view.process.providers.changes else jobs
+
+
+def _all_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     jobs = frozenset(
         (
             *_payment_jobs(view, policy),
@@ -466,7 +475,8 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
 
 def _stops_parcels(view: OrderView) -> bool:
     order = view.order
-    return bool(order.holds or order.cancelling or order.editing or order.is_incomplete() or owed_surplus(view))
+    is_changing = order.cancelling or order.editing or order.is_incomplete() or owed_surplus(view)
+    return bool(order.holds or is_changing or waits_for(view, PAYMENT))
 
 
 def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredJob]:
@@ -540,7 +550,8 @@ def applicable_emails(view: OrderView) -> list[SendEmail]:  # noqa: C901 - one c
 def _payment_emails(view: OrderView) -> Iterator[SendEmail]:
     """Yield the email that asks the customer of a held order to pay."""
     if view.payment.declined:
-        if view.payment.authorizations <= MAX_DECLINE_EMAILS:
+        may_have_paid = view.payment.decline_codes.get(view.payment.authorizations) == PROVIDER_CHANGED
+        if view.payment.authorizations <= MAX_DECLINE_EMAILS and not may_have_paid:
             yield SendEmail(Template.PAYMENT_DECLINED, view.payment.authorizations)
     elif due_from_customer(view):
         yield SendEmail(Template.PAYMENT_REQUESTED)

@@ -50,7 +50,7 @@ COMMAND_MODULES = {
     "rules": ["rules"],
     "run": ["run"],
     "schemas": ["config_and_schemas"],
-    "services": ["external_service_conformance"],
+    "services": ["external_service_conformance", "providers"],
     "settings": ["settings_commands"],
     "shop-sync": ["shops"],
     "shops": ["shops"],

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from orderwright.application.conformance import CheckResult
     from orderwright.domain.values import Money
 
-app = group("services", "Test a custom external service, such as a carrier, or print the API that it must implement.")
+app = group("services", "List the providers in use, test a custom service, or print the API that it must implement.")
 
 Name = Literal["payment", "carrier", "warehouse", "mail", "risk"]
 _TEST_TOKEN = "tok_visa"  # noqa: S105 - a test card

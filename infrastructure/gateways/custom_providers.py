@@ -65,6 +65,7 @@ def describe(service: Service, path: str) -> ProviderDescription:
         initial_settings={"sync_payments": True} if declared.checkout_prefixes or declared.listing else {},
         listing=partial(_CheckedListing, declared.listing) if declared.listing else None,
         test_payment=partial(_with_own_adapter, declared.test_payment) if declared.test_payment else None,
+        account=partial(_account, declared.name),
         may_share_adapter=declared is not target,
     )
 
@@ -119,6 +120,11 @@ def _check_declaration(declared: Provider, service: str, path: str) -> None:
 
 def _options(name: str, settings: Settings) -> Options:
     return Options(name, {key: value.get_secret_value() for key, value in settings.providers.get(name, {}).items()})
+
+
+def _account(name: str, settings: Settings) -> tuple[str, ...]:
+    options = settings.providers.get(name, {})
+    return tuple(options[key].get_secret_value() for key in sorted(options))
 
 
 def _with_own_adapter(function: Callable[..., Any], proxy: AdapterProxy, *arguments: object) -> Any:  # noqa: ANN401

@@ -20,6 +20,7 @@ from orderwright.domain.errors import Incident, InvalidResult, Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending
 from orderwright.domain.payment.surcharge import capture_id, edit_of, key_of
 from orderwright.domain.personal import Person
+from orderwright.domain.process.core.providers import warehouse_service
 from orderwright.domain.streams import fulfillment_id, subject_of_key
 from orderwright.domain.values import NO_ADDRESS, Money
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
@@ -103,14 +104,13 @@ def find_lost_calls(providers: Providers, request: FindLostCalls) -> LostCalls |
 def services_without_history(providers: Providers, controls: Mapping[str, str]) -> Iterator[str]:
     """Yield the services whose lookup does not find the key of a call that they are known to have executed."""
     if (key := controls.get("payment")) and not isinstance(providers.payments, PaymentHistory):
-        request = outside.AuthorizePayment(key=key, order_id=subject_of_key(key), amount=_NO_MONEY, token="")
-        yield from () if providers.inquire(request) else ("payment",)
+        yield from () if providers.inquire(authorization_lookup(key)) else ("payment",)
     has_lookup = not isinstance(providers.carrier, LabelHistory | ManualLabelCarrier)
-    if (key := controls.get("carrier")) and has_lookup and not _ask(providers, "carrier", _label_lookup(key)):
+    if (key := controls.get("carrier")) and has_lookup and not _ask(providers, "carrier", label_lookup(key)):
         yield "carrier"
     for name in _warehouses(providers):
-        service = _dependency(name)
-        if (key := controls.get(service)) and not _ask(providers, service, _pick_lookup(key, name)):
+        service = warehouse_service(name)
+        if (key := controls.get(service)) and not _ask(providers, service, pick_lookup(key, name)):
             yield service
 
 
@@ -197,7 +197,7 @@ class _Search:
 
     def _services_with_lookup(self) -> set[str]:
         carrier = set() if isinstance(self.providers.carrier, LabelHistory | ManualLabelCarrier) else {"carrier"}
-        return carrier | set(map(_dependency, _warehouses(self.providers)))
+        return carrier | set(map(warehouse_service, _warehouses(self.providers)))
 
     def _find_payment_operations(self, parcels: Iterable[str]) -> None:
         request, reference = self.request, self._references()[-1]
@@ -364,7 +364,7 @@ class _Search:
 
     def _find_picks(self, parcel_id: str, parcel: outside.ParcelToCheck, name: str) -> bool:
         """Search the parcel's calls at one warehouse service. Return whether that service has an active pick."""
-        service, warehouse = _dependency(name), _warehouses(self.providers)[name]
+        service, warehouse = warehouse_service(name), _warehouses(self.providers)[name]
 
         def look_up(request: outside.PickRequest) -> LostCall | None:
             call = _lost_call(request.key, _ask(self.providers, service, request))
@@ -372,7 +372,7 @@ class _Search:
                 self.picked_by[parcel.number] = (*self.picked_by.get(parcel.number, ()), name)
             return call
 
-        picks = self._series(f"{parcel_id}:pick", lambda key: look_up(_pick_lookup(key, name)))
+        picks = self._series(f"{parcel_id}:pick", lambda key: look_up(pick_lookup(key, name)))
         own = picks if name in self.picked_by.get(parcel.number, ()) else []
         references = [parcel.pick, *(c.answer.reference for c in own if isinstance(c.answer, outside.PickAccepted))]
         if not (reference := next(filter(None, reversed(references)), "")):
@@ -394,7 +394,7 @@ class _Search:
     def _label(self, key: str) -> LostCall | None:
         if isinstance(carrier := self.providers.carrier, LabelHistory):
             return _guarded(self.providers, "carrier", lambda: carrier.find_label(key))
-        return self._carrier(_label_lookup(key))
+        return self._carrier(label_lookup(key))
 
     def _carrier(self, request: outside.ParcelRequest) -> LostCall | None:
         return _lost_call(request.key, _ask(self.providers, "carrier", request))
@@ -403,10 +403,6 @@ class _Search:
 def _warehouses(providers: Providers) -> dict[str, outside.Warehouse]:
     """Return the warehouse services by `service_name`."""
     return {**({"": providers.warehouse} if providers.warehouse else {}), **providers.own_warehouses}
-
-
-def _dependency(service_name: str) -> str:
-    return f"warehouse:{service_name}" if service_name else "warehouse"
 
 
 def _until_gap(first: int, is_used: Callable[[int], bool]) -> int:
@@ -444,14 +440,18 @@ def _lost_call(key: str, answer: outside.Answer | None) -> LostCall | None:
     return None if answer is None else LostCall(key=key, answer=answer)  # type: ignore[arg-type]  # the router checks the type
 
 
-def _label_lookup(key: str) -> outside.BuyLabel:
-    """Return a request for a lookup, in which only the key is meaningful."""
+def authorization_lookup(key: str) -> outside.AuthorizePayment:
+    """Return a request for a lookup, in which only the key is meaningful. The next two functions work alike."""
+    return outside.AuthorizePayment(key=key, order_id=subject_of_key(key), amount=_NO_MONEY, token="")
+
+
+def label_lookup(key: str) -> outside.BuyLabel:
     return outside.BuyLabel(
         key=key, fulfillment_id=key.rpartition(":label:")[0], warehouse="", person=_NO_PERSON, units=1
     )
 
 
-def _pick_lookup(key: str, service_name: str) -> outside.PickParcel:
+def pick_lookup(key: str, service_name: str) -> outside.PickParcel:
     parcel, never = subject_of_key(key), datetime.max.replace(tzinfo=UTC)
     return outside.PickParcel(
         key=key,

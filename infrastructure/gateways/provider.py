@@ -118,6 +118,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     - `recommended`: yields the optional settings that the shop should still set.
     - `findings`: what `doctor` reports about the shop's files for this provider. It makes no request.
     - `initial_settings`: what `orderwright init` writes where new installations need another default.
+    - `account`: the values that select the provider's account. If one changes, workers check for another account.
     - `is_live`: whether the settings hold a key that spends real money. It makes no request.
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `check`: runs after the adapter's `mode` in a health check, and returns or raises any further problem.
@@ -137,6 +138,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     recommended: Callable[[Settings], Iterable[RecommendedSetting]] = lambda _settings: ()
     findings: "Callable[[Settings], Iterable[Finding]]" = lambda _settings: ()
     initial_settings: Mapping[str, object] = {}
+    account: Callable[[Settings], tuple[str, ...]] = lambda _settings: ()
     is_live: Callable[[Settings], bool] = lambda _settings: False
     is_simulated: Callable[[Settings], bool] = lambda _settings: False
     check: Callable[[Any, Settings], str | None] = lambda _adapter, _settings: None

@@ -28,6 +28,7 @@ _REPEATABLE = (
     outside.FollowPick,
     outside.ReadPayments,
     outside.FindLostCalls,
+    outside.CompareProviders,
 )
 _RESPONSE_TYPES: dict[type[outside.Request], tuple[type[outside.Answer], ...]] = {
     outside.AuthorizePayment: (
@@ -57,7 +58,7 @@ class GatewayRouter:
     `ConnectionPool`, so one thread can run their calls concurrently. `max_concurrency` lists the services whose
     concurrency limit adapts automatically, with the highest limit that one worker may use.
 
-    `checkouts` is set if encrypted tokens can name checkout payments. `guard` raises if a request must not be sent.
+    `checkouts` is set if encrypted tokens can name checkout payments. `guards` raise if a request must not be sent.
     """
 
     risk: outside.RiskAssessor
@@ -71,7 +72,7 @@ class GatewayRouter:
     label_defaults: Callable[[outside.BuyLabel], outside.BuyLabel] | None = None
     max_concurrency: Mapping[str, int] = field(default_factory=dict)
     checkouts: CheckoutPayments | None = None
-    guard: Callable[[outside.Request], object] | None = None
+    guards: tuple[Callable[[outside.Request], object], ...] = ()
 
     def call(
         self,
@@ -87,8 +88,8 @@ class GatewayRouter:
         sent after a failed lookup. `before_acting` may raise to abort the call, because permission to send can expire
         during a slow lookup.
         """
-        if self.guard:
-            self.guard(request)
+        for guard in self.guards:
+            guard(request)
         if self.label_defaults and isinstance(request, outside.BuyLabel):
             request = self.label_defaults(request)
         send = partial(self._look_up_or_call, request, before_acting, inquire_first=inquire_first, act=act)
@@ -99,9 +100,11 @@ class GatewayRouter:
     def _look_up_or_call(
         self, request: outside.Request, before_acting: Callable[[], object], *, inquire_first: bool, act: bool
     ) -> outside.Answer:
-        result = self.inquire(request) if inquire_first or not act else None
-        if result is not None:
-            return result
+        if inquire_first or not act:
+            if (result := self.inquire(request)) is not None:
+                return result
+            for guard in self.guards:  # a credential can change during the lookup
+                guard(request)
         before_acting()
         if act or isinstance(request, _REPEATABLE):
             return self._call(request)
@@ -169,6 +172,8 @@ class GatewayRouter:
                 return self.read_payments(request)
             case outside.FindLostCalls():
                 return find_lost_calls(self, request)
+            case outside.CompareProviders():
+                return outside.ProvidersCompared()  # a guard has waited for the comparison
             case outside.CallCustomStep():
                 return self.custom_steps.call(request)
             case outside.AssessRisk():

@@ -95,6 +95,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "hints": (_ALL, ""),  # incoming webhook events, queued for a worker
     "histories": (_READ, _READ),  # known PostgreSQL timelines, used to detect a failover or restore
     "restores": (_WRITE, ""),
+    "provider_connections": (_ALL, ""),
     "lost_calls": (_WRITE, ""),
     "sealings": ("", ""),  # log of the batches in which personal data in old events was encrypted
     "watch_notes": (_WRITE, ""),  # alerts that `orderwright alerts` has sent, so that a restart does not repeat them

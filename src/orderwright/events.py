@@ -150,6 +150,8 @@ from orderwright.domain.process.core.events import StepRestored as StepRestored
 from orderwright.domain.process.core.events import StepRetried as StepRetried
 from orderwright.domain.process.core.events import StepSucceeded as StepSucceeded
 from orderwright.domain.process.core.jobs import Step as Step
+from orderwright.domain.process.core.providers import ProviderAssigned as ProviderAssigned
+from orderwright.domain.process.core.providers import ProviderChangeDetected as ProviderChangeDetected
 from orderwright.domain.process.core.shop_connection import ParcelReported as ParcelReported
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected as ShopConflictDetected
 from orderwright.domain.process.core.shop_connection import ShopConflictResolved as ShopConflictResolved

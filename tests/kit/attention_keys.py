@@ -35,6 +35,7 @@ FAMILIES = {
     "refused_edit_items": ["edit-N"],
     "assumed_download_items": ["download-*"],
     "stopped_step_items": ["step-*"],
+    "provider_change_items": ["provider-N"],
     "_hold_items": ["hold-N"],
     "failed_email_items": ["email-N"],
     "OrderRules": [],  # its rules own the keys

@@ -70,6 +70,8 @@ class WorkerLoop:
         has_resynced = self._release_untracked()
         self._read_mailbox(timeout_s)
         self._mark_overdue_jobs()
+        if self._deps.providers:
+            self._deps.providers.refresh(before_change=self._reset_and_register)
         if not has_resynced and self._is_idle():
             return
         self._deps.breakers.refresh()  # after the wait, which may have been long
@@ -131,6 +133,8 @@ class WorkerLoop:
 
     def release_jobs(self) -> None:
         """Release the jobs, except those that only the end of the process can stop. Raises `StoreUnavailable`."""
+        if self._deps.providers and not self._lease.is_lost():
+            self._deps.providers.close()
         running = [(key, job.epoch) for key, job in self.in_flight.held.items() if key in self.in_flight.calling]
         if not running or self._lease.is_lost():
             self._lease.release()
@@ -363,6 +367,8 @@ class WorkerLoop:
         self._deps.interrupt_calls()
         self.in_flight.clear()
         self.batch.clear_caches()
+        if self._deps.providers:
+            self._deps.providers.invalidate()
         owner = self._lease.acquire(self._reclaim_running_jobs)
         log.info("registered", holder=owner.id, epoch=owner.epoch)
 
@@ -400,6 +406,7 @@ def _batch_processor(deps: Dependencies, settings: WorkerSettings) -> BatchProce
         warehouses=settings.warehouses,
         latest_restore=store.latest_restore,
         stock=stock,
+        providers=deps.providers,
         features=(
             DelayEmailDates(store, store.stock, settings.policy, warehouse_ids),
             ReplacementHolds(store, warehouse_ids),

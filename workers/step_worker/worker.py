@@ -19,6 +19,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.engine.provider_tracker import ProviderTracker
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.health_queries import SaturatedService
@@ -81,6 +82,7 @@ class StepWorker:
         encrypt_note: NoteEncryptor | None = None,
         report: Callable[[LeaseOwner], None] = lambda _owner: None,
         running_calls: RunningCalls | None = None,
+        providers: ProviderTracker | None = None,
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
@@ -121,6 +123,7 @@ class StepWorker:
             has_backlog=self.calls.has_backlog,
             interrupt_calls=self.calls.interrupt,
             running_calls=running_calls,
+            providers=providers,
             telemetry=telemetry,
         )
         self.loop = WorkerLoop(deps, settings)

@@ -11,7 +11,7 @@ from orderwright.domain.process.stock.attention import transfer_key, unknown_sku
 
 _PERMANENT_PREFIXES = (
     # The dismissal is an answer that balances, refunds or shipments depend on.
-    *("invoice-", "reshipped-", "cancelled-", "credit-", "deducted-", "check-", "unbilled-", "conflict-"),
+    *("invoice-", "reshipped-", "cancelled-", "credit-", "deducted-", "check-", "unbilled-", "conflict-", "provider-"),
     # Staff have repaid money or accounted for goods, and must not be asked to do so twice.
     *("settled-refund-", "edit-", "unverified-payment", "restock-", "return-", "found-original"),
     # Each hold has its own key, and continues while another item is listed in its place.

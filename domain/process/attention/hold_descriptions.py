@@ -12,7 +12,7 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, MISSING_PRODUCT_ID, UNVERIFIED
+from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, MISSING_PRODUCT_ID, PROVIDER_CHANGED, UNVERIFIED
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.accounts.balance import balance, funding, gateway_account, to_charge, to_refund
 from orderwright.domain.process.accounts.capture_amounts import value_ordered, value_remaining
@@ -215,7 +215,8 @@ def _payment_failure(view: OrderView) -> str:
 
 
 def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]) -> Advice:
-    if is_unverified(view):
+    has_former_token = view.payment.decline_codes.get(view.payment.authorizations) == PROVIDER_CHANGED
+    if is_unverified(view) and not has_former_token:
         advice = "Check the invoice and the API key's permissions at the payment provider, then release the order."
         return advice, (release,)
     due = due_before_shipping(view)
@@ -224,6 +225,12 @@ def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]
         advice = "Record the payment when it arrives, or cancel the order. Release it only to ship unpaid."
         return advice, (record, *cancel, replace(release, when=Condition.SHIP_REGARDLESS))
     change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
+    if has_former_token:
+        advice = (
+            "Look for the payment at the former provider. If it is there, capture it and record it as paid elsewhere. "
+            "If not, get a new payment method, or cancel the order. If the former provider is back, release the order."
+        )
+        return advice, (change, *cancel, release, *([record] if due else []))
     advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
     advice += ", or cancel the order." if cancel else "."
     actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)

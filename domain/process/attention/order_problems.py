@@ -35,6 +35,7 @@ from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.payments.refund_attention import deducted_refund_items
 from orderwright.domain.process.payments.shop_advice import shop_payment_items
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.process.providers.attention import provider_change_items
 from orderwright.domain.process.returns import attention as returns
 from orderwright.domain.process.returns import compensation_advice, shop_attention
 from orderwright.domain.process.shipping import attention as shipping
@@ -127,6 +128,7 @@ def order_rules() -> tuple[Rule, ...]:
         edits.refused_edit_items,
         edits.assumed_download_items,
         custom_steps.stopped_step_items,
+        provider_change_items,
         _hold_items,
         orders.failed_email_items,
     )

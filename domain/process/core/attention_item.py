@@ -224,6 +224,7 @@ class Kind(StrEnum):
     RETURN_LABEL = "return_label"
     EDIT = "edit"
     CUSTOM_STEP = "custom_step"
+    PROVIDER_CHANGE = "provider_change"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     INTERNAL_ERROR = "internal_error"
@@ -393,6 +394,7 @@ _LABELS = {
     Kind.SHOP_CHANGE: "Changed in the shop",
     Kind.SHOP_SYNC: "Not synchronized",
     Kind.EDIT: "Edit not applied",
+    Kind.PROVIDER_CHANGE: "Provider changed",
     Kind.HOLD: "On hold",
     Kind.UNKNOWN_SKU: "Not stocked",
     Kind.DISCARDED: "Discarded dead letter",

@@ -19,6 +19,7 @@ from orderwright.domain.bundles import Recipe
 from orderwright.domain.process.core.events import ProcessEvent
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.core.providers import CurrentProvider
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.stock.backorder_queue import BackorderQueue
@@ -151,7 +152,8 @@ def at_all_warehouses(streams: Iterable[str], warehouses: Collection[str]) -> se
 class Context(Struct, frozen=True, kw_only=True):
     """A step's inputs besides the order: the database time, policy, warehouses, stock and the latest restore.
 
-    `expected_on` has the promise date of each order whose delay email is about to be prepared.
+    `expected_on` has the promise date of each order whose delay email is about to be prepared. `providers` has the
+    worker's provider of each service. It is empty if none has ever changed.
     """
 
     now: datetime
@@ -160,6 +162,7 @@ class Context(Struct, frozen=True, kw_only=True):
     stock: StockBook = field(default_factory=lambda: StockBook({}))
     restore: Restore | None = None
     expected_on: Mapping[str, date | None] = field(default_factory=dict)
+    providers: Mapping[str, CurrentProvider] = field(default_factory=dict)
 
 
 class StepResult(Struct, frozen=True, kw_only=True):

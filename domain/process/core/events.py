@@ -12,6 +12,7 @@ from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.providers import ProviderEvent
 from orderwright.domain.process.core.shop_connection import ShopEvent
 from orderwright.domain.returns.events import EarlierRefunds
 from orderwright.domain.shipping import describe_cost
@@ -439,6 +440,7 @@ ProcessEvent = (
     | ShopChangeDetected
     | RecoveryRequested
     | RecoveryChecked
+    | ProviderEvent
     | ShopEvent
     | CustomStepEvent
 )

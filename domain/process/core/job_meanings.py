@@ -102,6 +102,12 @@ class CheckAuthorization(Struct, frozen=True):
     sequence: int
 
 
+class AwaitProvider(Struct, frozen=True):
+    """Check at intervals whether a worker has the provider again for which the order waits."""
+
+    sequence: int
+
+
 class CustomStepJob(Struct, frozen=True):
     """Call (`CUSTOM`), undo (`UNDO`) or time out (`EXPIRE`) a run of the custom step at `position` in the plan."""
 
@@ -143,7 +149,16 @@ class CheckLabelAfterHold(Struct, frozen=True):
 
 
 LabelCheck = PollLabel | CheckLatestLabel | RecheckLabel | CheckLabelAfterHold
-_Counted = CancelUnits | AcceptSurplus | ApplyEdit | ApproveRefund | SyncWhilePicking | ExpireHold | CheckAuthorization
+_Counted = (
+    CancelUnits
+    | AcceptSurplus
+    | ApplyEdit
+    | ApproveRefund
+    | SyncWhilePicking
+    | ExpireHold
+    | CheckAuthorization
+    | AwaitProvider
+)
 Meaning = SendEmail | LabelCheck | CustomStepJob | _Counted
 
 AUTHORIZATION = 1
@@ -164,6 +179,7 @@ _PARTS: dict[type[_Counted], tuple[Step, int]] = {
     ApplyEdit: (Step.CANCEL, 2),
     ApproveRefund: (Step.VOID, 1),
     SyncWhilePicking: (Step.SYNC, WHILE_PICKING),
+    AwaitProvider: (Step.RECOVER, 1),
     ExpireHold: (Step.EXPIRE, 0),
     CheckAuthorization: (Step.EXPIRE, AUTHORIZATION),
 }

@@ -20,6 +20,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core import events as process_events
+from orderwright.domain.process.core import providers as provider_state
 from orderwright.domain.process.core import shop_connection as shops
 from orderwright.domain.process.core.job_meanings import Template, decode_email
 from orderwright.domain.process.core.jobs import Step
@@ -79,6 +80,7 @@ class Process(Struct, frozen=True, kw_only=True):
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
+    providers: provider_state.OrderProviders = provider_state.OrderProviders()
 
     def original_email(self, ordinal: int) -> int:
         """Return the ordinal that selects the content of a `notify` job. It differs if the job resends an email."""
@@ -246,6 +248,8 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
         case process_events.ReplacementUnpaid():
             unpaid = {**process.unpaid_replacements, event.order_id: event.amount.amount}
             return replace(process, unpaid_replacements=unpaid)
+        case provider_state.ProviderChangeDetected() | provider_state.ProviderAssigned():
+            return replace(process, providers=provider_state.evolve(process.providers, event))
         case process_events.RecoveryRequested():
             return replace(process, recovery=replace(process.recovery, requested_at=event.at))
         case process_events.RecoveryChecked():

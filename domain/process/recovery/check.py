@@ -20,6 +20,7 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import awaited, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.core.providers import describe_service
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.payments.amount_due import due_before_shipping, is_held_for_transfer
@@ -38,7 +39,6 @@ _KEY = re.compile(
 )
 """An idempotency key of a call with a side effect, such as `A1+2:label:1`: a series of calls, and the ordinal in it."""
 
-SERVICE_NAMES = {"payment": "payment gateway", "carrier": "carrier", "warehouse": "warehouse service"}
 _SIGNS_OF_A_CHANGE = (
     outside.PaymentVoided,
     outside.PaymentRefunded,
@@ -124,7 +124,7 @@ def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, con
         return StepResult()  # `orderwright recover` has checked the order in the meantime
     if response.unverifiable and not (context.restore and context.restore.confirmed):
         raise Poison(
-            f"the database was restored or unavailable for so long that the {_describe(response.unverifiable[0])} "
+            f"the database was restored or unavailable for so long that the {describe_service(response.unverifiable[0])} "
             "no longer reports its requests: run `orderwright recover`"
         )
     return StepResult(changes=record_lost_calls(view, response, context))
@@ -256,7 +256,7 @@ def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Con
     for service in response.unverifiable:
         matters = _can_ship_or_capture(view) if service == "payment" else may_have_shipped
         if matters:
-            yield f"the {_describe(service)} no longer reports its requests since the backup"
+            yield f"the {describe_service(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
     if _has_payment_deadline(view) or needs_transfer_hold(view):  # the deadline would cancel goods that may be paid
@@ -280,10 +280,6 @@ def _doubts_about_deadlines(view: OrderView, response: outside.LostCalls) -> Ite
             "staff may have released a hold with a deadline after the backup; if so, release that hold first, or its "
             "deadline will cancel the unshipped goods"
         )
-
-
-def _describe(service: str) -> str:
-    return SERVICE_NAMES.get(service) or f"service of warehouse {service.partition(':')[2]}"
 
 
 def _can_ship_or_capture(view: OrderView) -> bool:

@@ -1,7 +1,9 @@
 """The reasons why staff must not ship a parcel. They apply before a worker has taken it off the pick list."""
 
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.providers import PAYMENT
 from orderwright.domain.process.custom_steps.progress import blocks
+from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.shipping.surplus import owed_surplus
 
 
@@ -16,6 +18,8 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
         return "the order is being cancelled"
     if view.order.editing:
         return "the order is being edited"
+    if waits_for(view, PAYMENT):
+        return "the payment is at a former provider"
     if view.order.awaits_added_units:
         return "the units that an edit added are not allocated yet"
     if view.order.is_incomplete():

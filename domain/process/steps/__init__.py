@@ -21,6 +21,7 @@ from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync import sync_first
 from orderwright.domain.process.recovery import guard
 from orderwright.domain.process.shipping.parcels import limit_pending_hand_over
+from orderwright.domain.process.steps import provider_guard
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 
@@ -30,15 +31,21 @@ __all__ = ["Context", "StepResult", "StockBook", "can_resolve", "resolve_manuall
 def begin(view: OrderView, job: Job, context: Context) -> StepResult:
     """Start a step and return its events and its request, if any. It is finished once it is no longer scheduled.
 
-    After a database restore, or if the payment may have changed at the provider, a comparison must come first.
+    After a change of provider or a database restore, or if the payment may have changed, a comparison comes first.
     """
-    recovery_result = guard.recover_first(view, job.key, context) if context.restore else None
+    if context.providers or view.process.providers.changes:
+        return provider_guard.begin_guarded(view, job.key, context, _begin)
+    return _begin(view, job.key, context)
+
+
+def _begin(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    recovery_result = guard.recover_first(view, key, context) if context.restore else None
     if recovery_result is not None:
         return recovery_result
-    sync_request = sync_first(view, job.key, context) if context.policy.sync_payments else None
+    sync_request = sync_first(view, key, context) if context.policy.sync_payments else None
     if sync_request is not None:
         return sync_request
-    result = DEFINITIONS[job.key.step].begin(view, job.key, context)
+    result = DEFINITIONS[key.step].begin(view, key, context)
     return guard.look_up_first(view, result) if context.restore else result
 
 
@@ -47,6 +54,10 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
     handler = DEFINITIONS[job.key.step].conclude
     if handler is None:
         raise unexpected_response(job.key, response)
+    if isinstance(response, outside.ProvidersCompared):
+        return StepResult(again_after=_MIN_POLL_DELAY)
+    if isinstance(response, outside.PaymentDeclined) and job.key.step is Step.AUTHORIZE:
+        response = provider_guard.doubt_decline(view, response, context)
     if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
         response = edit_steps.stop_waiting(view, job.key, response, context)  # an overdue checkout counts as declined
     if isinstance(response, outside.Pending) and job.key.step is Step.HAND_OVER:

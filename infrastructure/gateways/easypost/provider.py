@@ -115,6 +115,11 @@ def _exports_without_product_id(settings: Settings) -> list[str]:
     ]
 
 
+def _account(settings: Settings) -> tuple[str, ...]:
+    key = settings.easypost_api_key
+    return settings.easypost_url, key.get_secret_value() if key else ""
+
+
 def _is_live(settings: Settings) -> bool:
     """Count every key as a production key, unless it has the prefix of a test key. Older keys have no prefix."""
     key = settings.easypost_api_key
@@ -160,6 +165,7 @@ EASYPOST = ProviderDescription(
     webhooks=_webhook_source,
     missing=_missing,
     recommended=_recommended,
+    account=_account,
     is_live=_is_live,
     check=_check_sender_addresses,
     keeps_label_keys=True,

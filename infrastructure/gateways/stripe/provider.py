@@ -48,6 +48,11 @@ def _missing(settings: Settings) -> Iterator[MissingSetting]:
         yield MissingSetting("stripe_secret_key", "the API key of your Stripe account, sk_... or rk_...")
 
 
+def _account(settings: Settings) -> tuple[str, ...]:
+    key = settings.stripe_secret_key
+    return settings.stripe_url, key.get_secret_value() if key else ""
+
+
 def _is_live(settings: Settings) -> bool:
     key = settings.stripe_secret_key
     return key is not None and key.get_secret_value().startswith(("sk_live_", "rk_live_"))
@@ -109,6 +114,7 @@ STRIPE: ProviderDescription = ProviderDescription(
     listing=lambda gateway: gateway.listing,
     missing=_missing,
     initial_settings={"stripe_multicapture": False},
+    account=_account,
     is_live=_is_live,
     is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
     permissions=lambda gateway: gateway.check_permissions(),

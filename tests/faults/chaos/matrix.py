@@ -26,6 +26,7 @@ MODULES = (
     "broker",
     "broker_outages",
     "gateway",
+    "provider_changes",
     "low_traffic",
     "picks_and_refunds",
     "returns",

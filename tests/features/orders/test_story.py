@@ -35,6 +35,7 @@ SILENT = {
         "AuthorizationStarted CaptureStarted VoidStarted RefundStarted OutcomeUnknown LabelStarted PickStarted "
         "StandDownStarted HandOverStarted LabelRefundStarted ReturnLabelRequested ReturnLabelCallStarted "
         "PaymentSyncRequested RecoveryRequested CustomStepStarted DelayEmailPrepared "
+        "ProviderAssigned "
         "AmountNoticePrepared"
     ),
     "the routine preparation of a parcel": (

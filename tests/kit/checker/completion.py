@@ -22,6 +22,7 @@ ALLOWED_AFTER_CLOSE = {
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected", "ShopConflictResolved"),
     "ShopRefundRequested",
     *("AwaitedPaymentReceived", "ReplacementUnpaid"),
+    *("ProviderAssigned", "ProviderChangeDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     *("ContactChanged", "EmailResendRequested", "AmountNoticePrepared", "LabelRateRefused"),

@@ -377,6 +377,14 @@ SHAPES |= {
     "ShopConflictResolved": {"number": "count", "at": "timestamp"},
     "AmountNoticePrepared": {"amount": MONEY, "at": "timestamp"},
     "DelayEmailPrepared": {"units": [UNITS], "expected_on": "date?", "at": "timestamp"},
+    "ProviderChangeDetected": {"service": "nonblank", "former": "nonblank", "current": "nonblank", "at": "timestamp"},
+    "ProviderAssigned": {
+        "service": "nonblank",
+        "number": "amount",
+        "name": "nonblank",
+        "at": "timestamp",
+        "former_references?": ["nonblank"],
+    },
     "RecoveryRequested": {"at": "timestamp"},
     "RecoveryChecked": {
         "restored_at": "timestamp",

@@ -574,6 +574,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ServiceMessageReceived",
         }:
             continue
+        if event.type in {"ProviderAssigned", "ProviderChangeDetected"}:
+            continue
         if event.type in {"RecoveryRequested", "RecoveryChecked", "DelayEmailPrepared"} or "CustomStep" in event.type:
             continue
         run = (event.data["step"], event.data["part"], event.data["ordinal"])

@@ -16,6 +16,7 @@ from orderwright.workers.step_worker.service_calls import CallDispatcher
 CLASSES_WITH_TIMERS = (CallDispatcher, Dependencies, SharedBreakers)
 MODULES_WITH_TIMERS = (
     "orderwright.application.concurrency.ttl_cache",
+    "orderwright.application.engine.provider_tracker",
     "orderwright.infrastructure.postgres.store",
     "orderwright.infrastructure.shops.woocommerce.catalog",
     "orderwright.infrastructure.shops.woocommerce.refunds",

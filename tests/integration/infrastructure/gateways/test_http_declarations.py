@@ -125,7 +125,7 @@ def test_a_worker_refuses_a_live_custom_service_with_a_simulated_carrier(service
     service.bodies["/healthz"] = {"mode": "live"}
     with pytest.raises(Misconfigured, match="must not be combined with the live payment service"):
         service.router(carrier_service=SIMULATED, **payment)
-    assert service.router(carrier_service=SIMULATED, allow_simulated="carrier", **payment).guard is None
+    assert service.router(carrier_service=SIMULATED, allow_simulated="carrier", **payment).guards == ()
 
 
 def test_a_service_that_starts_after_the_worker_gets_no_request_while_it_may_be_live(service):

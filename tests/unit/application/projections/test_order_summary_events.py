@@ -12,6 +12,7 @@ IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "ShopChangeDetected", "ParcelReported", "ShopConflictDetected"),
     "ShopConflictResolved",
     "ShopRefundRequested",
+    *("ProviderAssigned", "ProviderChangeDetected"),
     *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),

@@ -1,0 +1,61 @@
+"""The needs-attention items of an order that waits for a provider which was replaced. A dismissal ends the wait."""
+
+from collections.abc import Iterator
+
+from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.providers import CARRIER, PAYMENT, describe_service
+from orderwright.domain.process.providers.waiting import awaited_services, pending_keys
+
+
+def provider_change_items(view: OrderView) -> Iterator[Item]:
+    for service in awaited_services(view):
+        key, change = view.process.providers.changes[service]
+        subject = {PAYMENT: "payment", CARRIER: "label"}.get(service, "pick")
+        yield Item(
+            kind=Kind.PROVIDER_CHANGE,
+            key=key,
+            tag=f"{subject} at a former provider",
+            problem=f"The order's {subject} is at {change.former}, but the {describe_service(service)} is now "
+            f"{change.current}",
+            action=f"The order continues if an administrator changes the setting back. {_way_out(view, service)}",
+            actions=(dismiss_action(view, key),),
+        )
+
+
+def _way_out(view: OrderView, service: str) -> str:
+    if keys := pending_keys(view, service):
+        return (
+            f"Otherwise, find out whether the former provider executed the request {', '.join(keys)}. Then dismiss "
+            "this item, and record the answer in the order's dead letter."
+        )
+    if service == PAYMENT:
+        return _payment_way_out(view)
+    if service == CARRIER:
+        return (
+            "Otherwise, record any parcel that has left, and dismiss this item. The current carrier then sells any new "
+            "label. Ask the former one to refund the labels that stay unused."
+        )
+    return (
+        "Otherwise, record each parcel that the former service has shipped. Have it cancel the other picks, dismiss "
+        "this item, and record each cancellation in the order's dead letters."
+    )
+
+
+def _payment_way_out(view: OrderView) -> str:
+    payment = view.payment
+    if payment.taken or not (payment.remainder() or payment.unused or payment.unsettled_surcharges()):
+        return (
+            "Otherwise, check that the former provider still has the customer's money, and dismiss this item. Any "
+            "remaining goods then ship without a new charge, and any refund is listed as money owed."
+        )
+    if view.has_unpaid_shipment():
+        advice = (
+            "Otherwise, capture only the value of the shipped goods at the former provider, and void the rest. Then "
+            "dismiss this item, and record that amount as paid elsewhere."
+        )
+    else:
+        advice = "Otherwise, void the authorization at the former provider, and dismiss this item."
+    if view.has_unshipped_goods():
+        advice += " The current provider then charges for the remaining goods, which can need a new payment method."
+    return advice

@@ -1,0 +1,58 @@
+"""`orderwright services list` and `merge`: show which providers the workers have used, and correct that record."""
+
+from typing import Annotated
+
+import typer
+
+from orderwright.domain.errors import NotFound
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.external_service_conformance import app
+from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
+
+COLUMNS = ["service", "provider", "name", "started_at"]
+
+
+@command(app, "list", data=True)
+def list_connections(cli: Cli) -> None:
+    """List each adapter, URL and key that workers have used, with the number of its provider. The latest is last."""
+    with cli.runtime() as runtime:
+        stored = sorted(runtime.storage.store().provider_connections.all(), key=lambda row: row.service)
+    rows = [{column: getattr(row, column) for column in COLUMNS} for row in stored]
+    cli.rows(rows, COLUMNS, empty="no worker has run yet")
+
+
+@command(app, "merge")
+def merge(
+    cli: Cli,
+    service: Annotated[str, typer.Argument(help="payment, carrier, warehouse or warehouse:ID", show_default=False)],
+    former: Annotated[int, typer.Argument(help="number of the former provider", show_default=False)],
+    current: Annotated[int, typer.Argument(help="number of the current provider", show_default=False)],
+    *,
+    dry_run: DryRun = False,
+    yes: Yes = False,
+) -> None:
+    """Confirm that two providers of `services list` are one account, so that its waiting orders continue.
+
+    This is needed only if the provider has forgotten all earlier requests. It cannot be undone. If they are different
+    accounts, goods ship unpaid.
+    """
+    from orderwright.application.engine.provider_tracker import RETRY_S, WATCHING_STEPS
+    from orderwright.application.ports.provider_connections import Connection
+
+    with cli.runtime() as runtime:
+        connections = runtime.storage.store().provider_connections
+        rows = {row.number: row for row in connections.all() if row.service == service}
+        if missing := {former, current} - rows.keys():
+            raise NotFound(f"`orderwright services list` has no provider {min(missing)} for the service {service!a}")
+        if rows[former].provider == rows[current].provider:
+            cli.echo("nothing changed: they are already one provider")
+            return
+        effect = f"treat {rows[former].name} and {rows[current].name} as one account"
+        if dry_run:
+            cli.echo(f"this would {effect}")
+            return
+        if not yes:
+            confirm(effect, answer=service, prompt="the service")
+        connections.add(service, Connection(rows[current].fingerprint, rows[current].name), same_as=[former])
+        connections.make_due(WATCHING_STEPS, delay_s=RETRY_S)  # by then, every worker reads the connections again
+    cli.echo(f"merged providers {former} and {current}; their waiting orders continue")

@@ -1,0 +1,500 @@
+"""A shop changes its payment gateway, carrier or warehouse service while orders are open."""
+
+import json
+from contextlib import ExitStack, closing
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from orderwright.application.order_views import read_views
+from tests.kit.docs.page import Page
+from tests.kit.orders import order_document
+from tests.kit.servers.easypost import FakeEasyPost
+from tests.kit.servers.simulator import Simulator
+from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
+
+CHECK, DISMISS, MERGE = (
+    block.replace("orderwright ", "")
+    for block in Page("docs/operations/changes.md").shell_blocks_under("Change a provider")
+)
+MONTH_S = 30 * 86_400
+NEVER_MS = 86_400_000
+LOST_RESPONSE = {"drop_after": 1.0}
+NO_LOOKUPS = {"inquire": {"unavailable": 1.0}}
+
+
+class Team:
+    """An installation with the providers `old` and `new`. `CUP` is in stock, and `POT` is not."""
+
+    def __init__(self, shop, old, new, monkeypatch):
+        self.shop = shop
+        self.run = shop.run
+        self.old = old
+        self.new = new
+        self._monkeypatch = monkeypatch
+
+    def configure(self, **settings):
+        for name, value in settings.items():
+            self._monkeypatch.setenv(f"ORDERWRIGHT_{name.upper()}", str(value))
+
+    def deploy(self, **settings):
+        self.configure(**settings)
+        self.shop.start()
+        self.settle()
+
+    def settle(self):
+        self.shop.wait(minutes=10, every=timedelta(minutes=5))
+
+    def order(self, order_id, *skus, **fields):
+        lines = [{"sku": sku, "quantity": 1, "amount": 1000} for sku in skus]
+        Path("order.json").write_text(json.dumps(order_document(order_id, *lines, shipping=0, **fields)))
+        self.run("submit order.json")
+
+    def restock(self):
+        self.run("stock receive MAIN POT 10 --delivery d2")
+        self.settle()
+
+    def dismiss(self):
+        self.run(DISMISS)
+        self.settle()
+
+    def resolve(self, answer):
+        [letter] = self.shop.rows("dlq list")
+        self.run(f"dlq resolve {letter['id']} {answer} --reason asked")
+        self.settle()
+
+    def view(self, order_id="A-1"):
+        return read_views(self.shop.runtime.storage.store(), [order_id])[0]
+
+    def items(self):
+        return sorted((item.order_id, str(item.kind)) for item in self.shop.open_items() if item.kind != "unknown_sku")
+
+    def waits(self):
+        return self.items() == [("A-1", "provider_change")]
+
+    def providers(self, service):
+        return [row["provider"] for row in self.shop.rows("services list") if row["service"] == service]
+
+
+def keys(provider, table):
+    return [key for (key,) in provider.rows(f"SELECT key FROM {table} ORDER BY key")]
+
+
+def other_name(provider):
+    return provider.url.replace("127.0.0.1", "localhost")
+
+
+@pytest.fixture
+def team(shop, tmp_path, monkeypatch):
+    with ExitStack() as stack:
+        providers = []
+        for seed in (1, 2):
+            (folder := tmp_path / f"provider-{seed}").mkdir()
+            providers.append(Simulator(folder, seed=seed, authorization_ttl_s=MONTH_S))
+            stack.callback(providers[-1].kill)
+        team = Team(shop, *providers, monkeypatch)
+        url = team.old.url
+        shop.init(
+            f"--payment-service {url} --carrier-service {url} --warehouse-service manual --risk-service none "
+            f"--mail-service {url}"
+        )
+        shop.run("stock receive MAIN CUP 10 --delivery d1")
+        yield team
+
+
+@pytest.fixture
+def automatic(team):
+    """The shop's workers hand each parcel to the carrier."""
+    settings = Path("orderwright.toml")
+    settings.write_text(settings.read_text().replace('warehouse_service = "manual"', ""))
+    return team
+
+
+@pytest.fixture
+def accounts():
+    with closing(StripeAccount()) as first, closing(StripeAccount()) as second:
+        yield first, second
+
+
+# --- another payment gateway ---
+
+
+def test_open_orders_wait_for_their_gateway_and_resume_when_it_is_back(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.order("A-2", "POT")
+    team.deploy(payment_service=team.new.url)
+    assert team.items() == [("A-1", "provider_change"), ("A-2", "provider_change")]
+    assert all(team.new.url in team.run(f"{line} --json") for line in CHECK.splitlines())
+    findings = json.loads(team.run("doctor --json", code=1))
+    assert ("changed providers", "fail") in [(finding["check"], finding["state"]) for finding in findings]
+    assert "provider-1" in team.shop.dashboard().get("/orders/A-1").text
+
+    team.run("orders cancel A-2")
+    team.restock()
+    team.order("B-1", "CUP")
+    assert keys(team.old, "scans") == ["B-1+1:scan:1"]
+
+    team.deploy(payment_service=team.old.url)
+    assert keys(team.old, "captures") == ["A-1+1:capture:1"]
+    assert keys(team.old, "voids") == ["A-2:void:1"]
+    assert keys(team.new, "requests") == ["B-1+1:capture:1", "B-1:auth:1"]
+    assert team.items() == []
+
+
+def test_a_dismissal_moves_only_the_unpaid_goods_to_the_new_gateway(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "CUP", "POT")
+    team.deploy(payment_service=team.new.url)
+    team.dismiss()
+    team.restock()
+    assert team.view().order.closed
+    assert team.old.summary()["captured"] == team.new.summary()["captured"] == {"EUR": 1000}
+
+    team.run("payments refund A-1 --all")
+    team.settle()
+    assert team.new.rows("SELECT amount FROM refunds") == [(1000,)]
+    assert not any(key.startswith("A-1+1") for key in keys(team.new, "requests"))
+    assert ("A-1", "money_owed") in team.items()
+    team.run("attention settle A-1 refund-1 --reason 'refunded at the former gateway'")
+    assert team.items() == []
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_a_stripe_order_continues_with_a_payment_at_the_new_account(automatic, accounts, is_cancelled):
+    team = automatic
+    first, second = accounts
+    team.deploy(payment_service="stripe", stripe_url=first.url, stripe_secret_key=SECRET_KEY)
+    team.order("A-1", "POT", token=first.paid())
+    team.deploy(stripe_url=second.url)
+    team.restock()
+    team.dismiss()
+    assert team.items() == [("A-1", "hold")]
+    Path("token").write_text(second.saved_card())
+    team.run("orders cancel A-1" if is_cancelled else "orders change A-1 --payment-token-file token")
+    team.settle()
+    assert team.view().order.closed
+    assert [intent["amount_received"] for intent in second.all("payment_intent")] == ([] if is_cancelled else [1000])
+    assert team.items() == []
+
+
+def test_the_refund_of_a_closed_order_is_listed_for_staff(automatic):
+    team = automatic
+    team.deploy(sync_payments=True)
+    team.order("A-1", "CUP")
+    team.deploy(payment_service=team.new.url)
+    assert team.items() == []
+    team.run("payments refund A-1 --all")
+    assert ("A-1", "money_owed") in team.items()
+    assert keys(team.new, "requests") == []
+
+
+def test_a_parcel_leaves_the_pick_list_until_its_gateway_is_back(team):
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.deploy(payment_service="none")
+    assert team.shop.rows("parcels list") == []
+    team.deploy(payment_service=team.old.url)
+    assert len(team.shop.rows("parcels list")) == 1
+
+
+def test_goods_that_left_before_the_change_are_listed_as_unpaid(automatic):
+    team = automatic
+    team.deploy()
+    team.run("settings set paused=capture --reason test")
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.deploy(payment_service=team.new.url)
+    team.run("settings unset paused --reason test")
+    team.deploy()
+    assert team.waits()
+    team.dismiss()
+    assert ("A-1", "unpaid") in team.items()
+    team.run("orders collect A-1 --how elsewhere")
+    team.settle()
+    assert team.view().order.closed
+    assert keys(team.new, "requests") == []
+
+
+def test_a_prepaid_order_ships_without_a_charge_after_a_dismissal(automatic):
+    team = automatic
+    team.old.behave(prepaid_share=1.0)
+    team.deploy(sync_payments=True)
+    team.order("A-1", "POT")
+    team.deploy(payment_service=team.new.url)
+    team.restock()
+    assert team.waits()
+    team.dismiss()
+    assert team.view().order.closed == "delivered"
+    assert keys(team.new, "requests") == []
+
+
+def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-0", "CUP")
+    team.run("settings set paused=authorize --reason test")
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.new.behave(hard_decline_share=1.0)
+    team.deploy(payment_service=team.new.url)
+    team.run("settings unset paused --reason test")
+    team.deploy()
+    team.order("B-1", "CUP")
+    team.shop.wait(days=4)
+    assert team.view("B-1").order.cancelled
+    assert team.items() == [("A-1", "hold")]
+    assert not team.view().process.emails
+    team.run("orders collect A-1 --how elsewhere")
+    team.settle()
+    assert team.view().order.closed == "delivered"
+
+
+@pytest.mark.parametrize("way_out", ["change back", "resolve"])
+@pytest.mark.parametrize(
+    ("setting", "operation", "table"),
+    [
+        ("payment_service", "authorize", "authorizations"),
+        ("carrier_service", "label", "labels"),
+        ("warehouse_service", "pick", "picks"),
+    ],
+)
+def test_a_call_with_an_unknown_outcome_is_not_repeated_elsewhere(team, setting, operation, table, way_out):
+    team.deploy(warehouse_service=team.old.url)
+    team.old.behave(faults_of={operation: LOST_RESPONSE, **NO_LOOKUPS})
+    team.order("A-1", "CUP")
+    team.old.behave(faults_of={})
+    team.deploy(**{setting: team.new.url})
+    assert team.waits()
+    if way_out == "change back":
+        team.deploy(**{setting: team.old.url})
+        assert team.view().handed_over()
+        assert (len(keys(team.old, table)), keys(team.new, table)) == (1, [])
+    else:
+        team.dismiss()
+        assert keys(team.new, "requests") == []
+        team.resolve("--did-not-happen")
+        assert len(keys(team.new, table)) == 1
+
+
+def test_workers_with_two_gateways_send_each_capture_to_its_own(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-0", "POT")
+    team.configure(payment_service=team.new.url)
+    team.shop.start_worker()
+    for number in range(1, 5):
+        team.shop.workers.reverse()
+        team.order(f"A-{number}", "POT")
+    team.restock()
+    for provider in (team.old, team.new):
+        team.deploy(payment_service=provider.url)
+        assert len(keys(provider, "authorizations")) == len(keys(provider, "captures")) > 0
+    assert len(keys(team.old, "scans")) == len(keys(team.old, "captures") + keys(team.new, "captures")) == 5
+
+
+def test_recovery_leaves_the_orders_of_another_gateway_unchecked(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.deploy(payment_service=team.new.url)
+    team.order("B-1", "POT")
+    team.run("recover --yes", code=4)
+    assert [team.view(order_id).process.recovery.checks for order_id in ("A-1", "B-1")] == [0, 1]
+    team.deploy(payment_service=team.old.url)
+    team.restock()
+    assert keys(team.old, "captures") == ["A-1+1:capture:1"]
+
+
+# --- the same provider ---
+
+
+def test_an_unchanged_installation_makes_no_lookup_and_stores_no_assignment(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.deploy()
+    team.restock()
+    assert team.view().order.closed
+    assert "inquire" not in {row["operation"] for row in team.old.rates()}
+    assert not team.view().process.providers.assigned
+
+
+@pytest.mark.parametrize("have_keys_expired", [False, True])
+def test_the_same_providers_under_a_new_url_need_no_person(team, have_keys_expired):
+    services = ("payment", "carrier", "warehouse")
+    team.old.behave(drop_offs=True)
+    team.shop.clock.advance(timedelta(days=-8))  # the simulator dates its statement by the real clock
+    team.deploy(warehouse_service=team.old.url)
+    team.order("A-1", "CUP", "POT")
+    if have_keys_expired:
+        team.old.behave(inquiry_ttl_s=0.001)
+        team.shop.wait(days=2)
+    team.deploy(**{f"{service}_service": other_name(team.old) for service in services})
+    team.restock()
+    assert [team.providers(service) for service in services] == [[0, 0]] * 3
+    assert team.old.summary()["captured"] == {"EUR": 2000}
+    assert team.view().process.providers.detections == 0
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+def test_a_corrected_url_needs_no_person(automatic, is_first):
+    team = automatic
+    team.new.kill()
+    if not is_first:
+        team.deploy()
+        team.order("A-0", "CUP")
+    team.deploy(payment_service=team.new.url)
+    team.order("A-1", "CUP")
+    team.settle()
+    team.deploy(payment_service=team.old.url)
+    assert team.view().order.closed == "delivered"
+    assert team.providers("payment") == [0]
+
+
+def test_nothing_ships_while_a_new_connection_does_not_answer(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.old.behave(faults_of=NO_LOOKUPS)
+    team.deploy(payment_service=other_name(team.old))
+    team.restock()
+    assert keys(team.old, "scans") == []
+    team.old.behave(faults_of={})
+    team.order("B-1", "CUP")
+    team.settle()
+    assert len(keys(team.old, "captures")) == 2
+
+
+def test_two_connections_from_before_the_first_order_are_recognized_later(automatic):
+    team = automatic
+    team.deploy()
+    team.deploy(payment_service=other_name(team.old))
+    team.order("A-1", "POT")
+    team.deploy(payment_service=team.old.url)
+    team.restock()
+    assert team.view().order.closed
+    assert team.view().process.providers.detections == 0
+
+
+def test_an_operator_merges_a_provider_that_has_forgotten_its_requests(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.old.behave(inquiry_ttl_s=0.001)
+    team.deploy(payment_service=other_name(team.old))
+    team.run("services merge payment 0 1", code=2)
+    team.run("services merge payment 0 1 --dry-run")
+    team.restock()
+    assert team.waits()
+    team.run(MERGE)
+    team.settle()
+    assert keys(team.old, "captures") == ["A-1+1:capture:1"]
+
+
+def test_a_reread_stripe_key_stops_orders_only_if_it_has_another_account(automatic, accounts):
+    team = automatic
+    first, second = accounts
+    handle = first.handler.handle
+    first.handler.handle = lambda request: (
+        second.handler.handle(request) if request.headers["authorization"].endswith("Other") else handle(request)
+    )
+    key_file = Path("stripe-key")
+    key_file.write_text(SECRET_KEY)
+    team.deploy(payment_service="stripe", stripe_url=first.url, stripe_secret_key_file=key_file)
+    team.order("A-1", "POT", token=first.paid())
+    key_file.write_text(f"{SECRET_KEY}Rotated")
+    team.settle()
+    assert team.view().process.providers.detections == 0
+
+    key_file.write_text(f"{SECRET_KEY}Other")
+    team.restock()
+    team.order("B-1", "CUP", token=second.paid())
+    assert team.waits()
+    assert team.providers("payment") == [0, 0, 2]
+
+    key_file.write_text(f"{SECRET_KEY}Third")
+    team.settle()
+    assert [[intent["amount_received"] for intent in each.all("payment_intent")] for each in accounts] == [[1000]] * 2
+
+
+# --- another carrier or warehouse service ---
+
+
+def test_a_parcel_gets_a_label_from_the_new_carrier_after_a_dismissal(automatic):
+    team = automatic
+    team.run("settings set paused=hand_over --reason test")
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.deploy(carrier_service=team.new.url)
+    team.run("settings unset paused --reason test")
+    team.deploy()
+    assert team.waits()
+    team.dismiss()
+    assert keys(team.new, "requests") == ["A-1+1:label:2", "A-1+1:scan:1"]
+    assert team.view().order.closed == "delivered"
+
+
+def test_a_parcel_in_transit_is_not_tracked_elsewhere_and_delays_no_other(automatic):
+    team = automatic
+    team.old.behave(transit_ms=NEVER_MS)
+    team.deploy()
+    team.order("A-1", "CUP", "POT")
+    team.deploy(carrier_service=team.new.url)
+    team.restock()
+    assert [parcel.delivered for parcel in team.view().fulfillments.values()] == [False, True]
+    assert team.items() == []
+    team.run("orders parcel A-1 1 delivered")
+    assert team.view().order.closed == "delivered"
+
+
+@pytest.mark.parametrize("way_out", ["change back", "dismiss"])
+def test_a_cancellation_waits_for_the_easypost_account_of_its_label(team, way_out):
+    with closing(FakeEasyPost()) as first, closing(FakeEasyPost()) as second:
+        team.deploy(**first.settings("MAIN"), parcel_size_cm="30x20x10")
+        address = {"name": "A Customer", "street": "1 Main St", "city": "Reno", "region": "NV", "postal_code": "89501"}
+        team.order("A-1", "CUP", ship_to=address | {"country": "US"})
+        team.deploy(easypost_url=second.url)
+        assert team.items() == []  # staff can still ship with the label
+        team.run("orders cancel A-1")
+        assert ("A-1", "provider_change") in team.items()
+        if way_out == "dismiss":
+            team.dismiss()
+        else:
+            team.deploy(easypost_url=other_name(first))
+        assert team.view().order.closed
+        assert bool(first.bought()[0].get("refund_status")) == (way_out == "change back")
+
+
+@pytest.mark.parametrize("has_shipped", [False, True])
+def test_a_pick_moves_only_after_staff_confirm_its_cancellation(team, has_shipped):
+    def warehouses(provider):
+        return json.dumps([{"id": "MAIN", "service": provider.url, "buys_labels": True}])
+
+    team.old.behave(pick_ms=NEVER_MS)
+    team.deploy(warehouses=warehouses(team.old))
+    team.order("A-1", "CUP")
+    team.deploy(warehouses=warehouses(team.new))
+    assert team.waits()
+    if has_shipped:
+        team.run("parcels shipped A-1 --tracking T1")
+    else:
+        team.dismiss()
+        assert keys(team.new, "requests") == []
+        team.resolve("--happened")
+    assert keys(team.new, "picks") == ([] if has_shipped else ["A-1+1:pick:2"])
+    assert keys(team.old, "captures") == ["A-1+1:capture:1"]
+    assert team.items() == []
+
+
+def test_a_pick_resumes_when_its_removed_service_is_back(team):
+    team.old.behave(pick_ms=NEVER_MS)
+    team.deploy(warehouse_service=team.old.url)
+    team.order("A-1", "CUP")
+    team.deploy(warehouse_service="manual")
+    assert team.waits()
+    team.deploy(warehouse_service=team.old.url)
+    assert team.items() == []
