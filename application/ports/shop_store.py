@@ -169,6 +169,9 @@ class ShopStore(Protocol):
     def rows(self, shop: str, ids: Sequence[str]) -> Sequence[ShopOrderRow]:
         """Return the existing rows of these orders."""
 
+    def latest_imports(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
+        """Return the rows of the imported orders that have the highest IDs in the shop."""
+
     def save(self, shop: str, rows: Sequence[tuple[ShopOrderRow, timedelta | None]], guard: Guard) -> None:
         """Store each row with the delay until its next read. A row that was woken since its `due_at` stays due.
 

@@ -87,14 +87,15 @@ class ShopConnector:
         follower = self.stock.follower
         if follower:
             follower.lease = lease
-        # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
         products = None
-        if stock and poll and (settings.publish_stock or follower):
-            is_thorough = since is not None or _needs_sweep(cursor)
-            products = self.stock.read(with_weights=settings.follow_stock and is_thorough)
         errors = list[str]()
-        limit = TimeLimit(limit_s)
         try:
+            self.queue.orders.verify_url(self.store, self.calls)
+            # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
+            if stock and poll and (settings.publish_stock or follower):
+                is_thorough = since is not None or _needs_sweep(cursor)
+                products = self.stock.read(with_weights=settings.follow_stock and is_thorough)
+            limit = TimeLimit(limit_s)
             if poll:
                 self._queue_shop_changes(cursor, since, lease)
             self._queue_own_changes(lease)
@@ -117,6 +118,7 @@ class ShopConnector:
     def preview(self, since: datetime | None) -> Iterator[Entry]:
         """Yield what a pass would do, and the stock that it would publish if that were on. Write nothing."""
         cursor = self._cursor(since)
+        self.queue.orders.verify_url(self.store, self.calls)
         products = self.stock.read()
         listed = (key for page in self._pages(cursor, since) for key in page.orders)
         changed_here = [order_id for order_ids, _ in self._own_changes(self.open_feed()) for order_id in order_ids]
@@ -202,7 +204,7 @@ class ShopConnector:
         return ShopCursor(start=since, connected_at=now, position=min(since, now), swept_at=now)
 
     def _pages(self, cursor: ShopCursor, since: datetime | None) -> Iterator[ChangePage]:
-        """List the changes. At first and in a sweep, also list open orders, and unshipped ones that came from files."""
+        """List the changes. At first and in a sweep, also list open orders, and unshipped ones that are not linked."""
         overlap = SWEEP_OVERLAP if _needs_sweep(cursor) else OVERLAP
         start = max(cursor.position - overlap, min(cursor.start, cursor.connected_at))
         is_catching_up = cursor.position < cursor.connected_at - OVERLAP
@@ -211,8 +213,7 @@ class ShopConnector:
             first = next(pages)
             yield first
             yield from pages
-            from_files = self.queue.orders.from_files(self.store.unshipped_orders())
-            for ids in batches(filter(None, from_files), BATCH):
+            for ids in batches(filter(None, self.queue.orders.unlinked(self.store)), BATCH):
                 yield ChangePage(dict.fromkeys(ids, first.now), first.now)
         yield from self.calls.stream(self.calls.api.changes(min(start, since or start)))
 

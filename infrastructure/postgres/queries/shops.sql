@@ -108,6 +108,10 @@ o.shop_order_id, o.order_id, o.due_at, o.failures, o.writing, o.writing_until, o
 -- name: rows
 SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.shop_order_id = ANY (%(ids)s::text[])
 
+-- name: latest_imports
+SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.order_id <> ''
+ORDER BY length(o.shop_order_id) DESC, o.shop_order_id DESC LIMIT %(limit)s
+
 -- name: save
 UPDATE shop_orders o
 SET order_id = %(order_id)s, failures = %(failures)s, writing = %(writing)s, writing_until = %(writing_until)s,
