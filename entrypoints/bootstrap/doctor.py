@@ -45,6 +45,7 @@ from orderwright.infrastructure.gateways.missing_settings import recommended_set
 from orderwright.infrastructure.messaging.admin import STEP_QUEUES, queue_health
 from orderwright.infrastructure.postgres.backup_status import read_backup_status
 from orderwright.infrastructure.postgres.faults import find_fault
+from orderwright.infrastructure.postgres.ownership import UsedByAnotherDatabase
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.platforms import PLATFORMS
 
@@ -119,7 +120,7 @@ def health_checks(
             ),
             "bottleneck": lambda: pipeline_overview.examine_bottleneck(runtime.queries.pipeline.bottleneck()),
             "planning": lambda: job_queue.allocation(storage.diagnosis(), runtime.live_settings.current),
-            "outbox": lambda: messaging.outbox(storage.outbox()),
+            "outbox": lambda: _outbox(storage),
             "master key": lambda: encryption.examine_all(
                 lambda: check_master_key(storage, settings),
                 runtime.customers.email_links,
@@ -210,6 +211,16 @@ def _broker(runtime: Runtime) -> Iterator[Finding]:
     yield from findings
     if all(finding.state != "fail" for finding in findings):
         yield from runtime.messaging.check_owner()
+
+
+def _outbox(storage: Storage) -> Iterator[Finding]:
+    if outbox := storage.guarded_outbox():
+        findings = list(messaging.outbox(outbox))
+        try:
+            outbox.verify()
+        except UsedByAnotherDatabase as conflict:
+            findings = [Finding.fail("outbox", conflict.cause, fix=conflict.fix)]
+        yield from findings
 
 
 def _broker_kind(settings: Settings) -> str:
