@@ -73,6 +73,7 @@ TESTED = {
         4,
         "system/docs/test_changing_export.py",
         "system/docs/test_changing_keys.py",
+        "system/docs/test_changing_staging.py",
         "system/docs/test_changing_steps.py",
     ),
     "docs/operations/cluster.md": (
