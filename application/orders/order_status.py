@@ -18,6 +18,7 @@ from orderwright.application.queries.display_formatting import (
 )
 from orderwright.application.queries.job_descriptions import describe_key
 from orderwright.domain.bundles import as_ordered
+from orderwright.domain.errors import StepMissing
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import LABEL_UNAVAILABLE
 from orderwright.domain.process import OrderView
@@ -78,6 +79,7 @@ def describe_status(  # noqa: PLR0913 - the order's state, and that of whatever 
         or _stuck(order, view, jobs, stalled)
         or _running(work, worker)
         or _blocked_by_breaker(jobs, breakers, now)
+        or _missing_step(jobs)
         or _due(work, now)
         or describe_custom_steps(view)
         or _waiting(order, view, jobs, now, describe_backorder(view, promise))
@@ -242,6 +244,15 @@ def _blocked_by_breaker(
             )
             for_staff = f"Waiting to {in_words(_step(job))}, because requests to {service} are paused."
             return BlockingReason("waits", message, breaker.why, for_staff=for_staff)
+    return None
+
+
+def _missing_step(jobs: Sequence[JobRow]) -> BlockingReason | None:
+    for job in jobs:
+        if _last_error(job).startswith(f"{StepMissing.__name__}:"):
+            message = f"Waiting for a worker that has the code to {_step(job)}."
+            for_staff = f"Waiting until the code to {in_words(_step(job))} is deployed."
+            return BlockingReason("waits", message, _last_error(job), for_staff=for_staff)
     return None
 
 

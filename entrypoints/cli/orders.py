@@ -468,14 +468,12 @@ def export(
     Submit the JSON document in a test or on staging to reproduce a problem. It does not contain later changes.
     """
     from orderwright.application.orders.order_export import export_order
-    from orderwright.application.queries.point_in_time import order_events
 
     encoded_id = parse_id(order_id, "ORDER")
     if new_id is not None and parse_id(new_id, "--id") == encoded_id:
         raise Usage("--id must differ from the real ID, or the copy would use the real order's idempotency keys")
     with cli.runtime() as runtime:
-        placed = order_events(runtime.storage.store(), encoded_id)[0].event
-        person = runtime.storage.key_store().decrypt_person(placed.person)
+        placed, person = runtime.queries.order_detail.as_submitted(encoded_id)
     sys.stdout.buffer.write(export_order(placed, person, token=token, order_id=new_id) + b"\n")
     if person is None:
         cli.echo("the customer's data was erased, so the copy is a guest order without contact details or texts")

@@ -204,7 +204,7 @@ def test_a_step_that_no_worker_has_needs_attention_and_can_be_skipped(request, m
     with psycopg.connect(load()[0].database_url.get_secret_value()) as connection:
         connection.execute("UPDATE step_runs SET first_tried_at = first_tried_at - interval '6 min'")
     assert f"could not {missing} the step" in staff.page("/orders?stuck=1").text.lower()
-    assert "custom_steps" in staff.page("/order/o1").text
+    assert "is deployed" in staff.page("/order/o1").text
     staff.follow(staff.submit("/attention", "/skip-step/", note="done manually"))
     pipeline.advance_time(timedelta(seconds=10))
     assert engraving(pipeline).status == ("skipped" if missing == "run" else "cancelled")
