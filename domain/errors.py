@@ -173,6 +173,20 @@ class Poison(OrderwrightError):
     """A permanent failure. The job or message goes to the dead-letter queue for an operator to review."""
 
 
+_UNKNOWN_ID = "the provider does not know this ID"
+
+
+def unknown_id(reason: str) -> Poison:
+    """Return the error for an ID that the provider does not know. It is no subclass, because dead letters name theirs."""
+    error = Poison(reason)
+    error.add_note(_UNKNOWN_ID)
+    return error
+
+
+def is_unknown_id(error: object) -> bool:
+    return _UNKNOWN_ID in getattr(error, "__notes__", ())
+
+
 class ConditionFailed(Poison):
     """The `when` function of a custom step raised an exception, so the worker did not call the risk service."""
 

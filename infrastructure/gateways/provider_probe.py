@@ -90,7 +90,10 @@ class GatewayProbe:
 
     def _has_payment(self, call: PastCall) -> bool:
         read = getattr(self._router.payments, "read_payment", None)
-        return bool(read and call.reference and read(call.order_id, call.reference))
+        try:
+            return bool(read and call.reference and read(call.order_id, call.reference))
+        except Poison:  # the reference has the format of another provider
+            return False
 
     def _is_in_statement(self, call: PastCall) -> bool:
         pages = self._statement(call.at - _CLOCK_SKEW) if self._statement else ()

@@ -56,8 +56,6 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
         raise unexpected_response(job.key, response)
     if isinstance(response, outside.ProvidersCompared):
         return StepResult(again_after=_MIN_POLL_DELAY)
-    if isinstance(response, outside.PaymentDeclined) and job.key.step is Step.AUTHORIZE:
-        response = provider_guard.doubt_decline(view, response, context)
     if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
         response = edit_steps.stop_waiting(view, job.key, response, context)  # an overdue checkout counts as declined
     if isinstance(response, outside.Pending) and job.key.step is Step.HAND_OVER:

@@ -6,6 +6,7 @@ from datetime import timedelta
 from msgspec.structs import replace
 
 from orderwright.domain import outside
+from orderwright.domain.errors import is_unknown_id
 from orderwright.domain.fulfillment import RecordLabelVoided, StartStandDown
 from orderwright.domain.payment import RecordExpiring
 from orderwright.domain.process.core.context import (
@@ -57,14 +58,22 @@ def begin_guarded(view: OrderView, key: JobKey, context: Context, begin: Begin) 
     return replace(result, changes=changes + result.changes)
 
 
-def doubt_decline(view: OrderView, decline: outside.PaymentDeclined, context: Context) -> outside.PaymentDeclined:
-    """Keep the order open if its token may be that of the former provider, where the customer may have paid."""
+def explain_rejected_token(
+    view: OrderView, key: JobKey, response: outside.Answer | Exception, context: Context
+) -> outside.Answer | Exception:
+    """Return the response, or a decline that keeps the order open if the token may be that of the former gateway."""
     provider = context.providers.get(PAYMENT)
-    predates_provider = provider and provider.since and view.placed.placed_at < provider.since
-    is_known = decline.available is not None or decline.code == outside.MUST_ACT
-    if predates_provider and not (is_known or view.payment.references() or view.order.former_tokens):
-        return outside.PaymentDeclined(code=outside.PROVIDER_CHANGED, hard=False)
-    return decline
+    if key.step is not Step.AUTHORIZE or not (provider and provider.since and view.placed.placed_at < provider.since):
+        return response
+    if view.payment.references() or view.order.former_tokens:  # the order needs a new payment method
+        return (
+            outside.PaymentDeclined(code="unknown_payment_method", hard=False) if is_unknown_id(response) else response
+        )
+    is_unknown = is_unknown_id(response)
+    if isinstance(response, outside.PaymentDeclined):
+        is_unknown = response.available is None and response.code != outside.MUST_ACT
+    # With this code, staff check whether the customer has paid at the former gateway.
+    return outside.PaymentDeclined(code=outside.PROVIDER_CHANGED, hard=False) if is_unknown else response
 
 
 def _wait_for_provider(view: OrderView, key: JobKey, service: str, context: Context) -> StepResult | None:

@@ -18,7 +18,15 @@ from pydantic import BaseModel, ValidationError
 
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.domain.errors import Incident, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.errors import (
+    Incident,
+    Misconfigured,
+    OutcomeUnknown,
+    Poison,
+    RateLimited,
+    Transient,
+    unknown_id,
+)
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.pagination import PageLimit
@@ -151,7 +159,8 @@ class Client:
 def require_success(response: M | Problem) -> M:
     """Return the object, or raise `Poison` if Stripe returned an error."""
     if isinstance(response, Problem):
-        raise Poison(f"Stripe rejected the request: {response.describe()}")
+        reason = f"Stripe rejected the request: {response.describe()}"
+        raise unknown_id(reason) if response.code == "resource_missing" else Poison(reason)
     return response
 
 

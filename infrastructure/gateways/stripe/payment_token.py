@@ -8,7 +8,7 @@ cus_.../pm_...    A customer ID and the ID of a saved payment method that Orderw
 import re
 from dataclasses import dataclass
 
-from orderwright.domain.errors import Poison
+from orderwright.domain.errors import unknown_id
 
 _CHECKOUT_TOKEN = re.compile(r"pi_[A-Za-z0-9]+|cs_(?:test_|live_)?[A-Za-z0-9]+")
 _SAVED_METHOD_TOKEN = re.compile(r"(cus_\w+)/((?:pm|card|src)_\w+)", re.ASCII)
@@ -30,4 +30,4 @@ def parse_token(token: str) -> SavedMethod | str:
         return SavedMethod(match[1], match[2])
     if _CHECKOUT_TOKEN.fullmatch(token):
         return token
-    raise Poison("invalid Stripe payment token: expected pi_..., cs_... or cus_.../pm_...")
+    raise unknown_id("invalid Stripe payment token: expected pi_..., cs_... or cus_.../pm_...")

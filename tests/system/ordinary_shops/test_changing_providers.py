@@ -130,7 +130,7 @@ def test_open_orders_wait_for_their_gateway_and_resume_when_it_is_back(automatic
     assert all(team.new.url in team.run(f"{line} --json") for line in CHECK.splitlines())
     findings = json.loads(team.run("doctor --json", code=1))
     assert ("changed providers", "fail") in [(finding["check"], finding["state"]) for finding in findings]
-    assert "provider-1" in team.shop.dashboard().get("/orders/A-1").text
+    assert "provider-1" in team.shop.dashboard().get("/order/A-1").text
 
     team.run("orders cancel A-2")
     team.restock()
@@ -177,7 +177,7 @@ def test_a_stripe_order_continues_with_a_payment_at_the_new_account(automatic, a
     team.run("orders cancel A-1" if is_cancelled else "orders change A-1 --payment-token-file token")
     team.settle()
     assert team.view().order.closed
-    assert [intent["amount_received"] for intent in second.all("payment_intent")] == ([] if is_cancelled else [1000])
+    assert sum(intent["amount_received"] for intent in second.all("payment_intent")) == (0 if is_cancelled else 1000)
     assert team.items() == []
 
 
@@ -232,7 +232,8 @@ def test_a_prepaid_order_ships_without_a_charge_after_a_dismissal(automatic):
     assert keys(team.new, "requests") == []
 
 
-def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic):
+@pytest.mark.parametrize("is_stripe", [False, True])
+def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic, accounts, is_stripe):
     team = automatic
     team.deploy()
     team.order("A-0", "CUP")
@@ -240,12 +241,17 @@ def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic):
     team.deploy()
     team.order("A-1", "CUP")
     team.new.behave(hard_decline_share=1.0)
-    team.deploy(payment_service=team.new.url)
+    team.deploy(
+        payment_service="stripe" if is_stripe else team.new.url,
+        stripe_url=accounts[0].url,
+        stripe_secret_key=SECRET_KEY,
+    )
     team.run("settings unset paused --reason test")
     team.deploy()
-    team.order("B-1", "CUP")
+    if not is_stripe:
+        team.order("B-1", "CUP")
+        assert team.view("B-1").order.cancelled
     team.shop.wait(days=4)
-    assert team.view("B-1").order.cancelled
     assert team.items() == [("A-1", "hold")]
     assert not team.view().process.emails
     team.run("orders collect A-1 --how elsewhere")

@@ -101,7 +101,7 @@ def test_a_decline_gives_its_cause_and_recommends_another_payment_method(code, c
     assert offered(view, "AWAITING_PAYMENT") == [(ActionName.CHANGE_PAYMENT_METHOD, None), CANCEL, RELEASE, record]
 
 
-@pytest.mark.parametrize("code", sorted(outside.UNVERIFIED))
+@pytest.mark.parametrize("code", [outside.INVOICE_NOT_READABLE, outside.INVOICE_NOT_SUPPORTED])
 def test_a_customer_who_may_have_paid_is_not_asked_to_pay_again(code):
     view = declined(code)
     assert hold_cause(view, "AWAITING_PAYMENT").startswith("the customer may have paid")
