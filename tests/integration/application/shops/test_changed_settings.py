@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.domain.errors import Misconfigured
+from orderwright.domain.errors import Misconfigured, OrderwrightError
 from tests.kit.shop.connected import STAFF
 from tests.kit.shop.stock_history import follow, on_hand
 
@@ -158,3 +158,30 @@ def test_other_risk_and_mail_services_release_no_hold_and_repeat_no_email(connec
         shop.open(STAFF | services | {"data_dir": shop.values["data_dir"]}, shop.options)
         shop.settle()
         assert (bool(shop.view(held).order.holds), shop.emails()) == (True, [])
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_another_location_holds_open_orders_until_it_is_changed_back(connect):
+    shop = connect(settings=STAFF, location="61", follow_stock=True, publish_stock=True)
+    shop.fake.locations[62] = "Store"
+    order = shop.order({"CUP": 2})
+    follow(shop)
+    for location, is_held in (("62", True), ("61", False)):
+        restart(shop, location=location)
+        shop.sync(since=shop.start)
+        follow(shop)
+        assert (bool(shop.view(order).order.holds), shop.unshipped(order)) == (is_held, {"CUP": 2})
+        assert on_hand(shop, "CUP", "TEA") == [20, 20]
+
+
+@woocommerce
+def test_wrong_credentials_only_delay_a_report(shop):
+    order = shop.order()
+    shop.ship(order, tracking="T1")
+    original = shop.options
+    restart(shop, key="ck_other", secret="cs_other")
+    with pytest.raises(OrderwrightError):
+        shop.sync()
+    shop.open(shop.values, original)
+    follow(shop)
+    assert (len(shop.fake.reports(order)), shop.problems()) == (1, [])
