@@ -207,5 +207,6 @@ def test_a_step_that_no_worker_has_needs_attention_and_can_be_skipped(request, m
     assert "is deployed" in staff.page("/order/o1").text
     staff.follow(staff.submit("/attention", "/skip-step/", note="done manually"))
     pipeline.advance_time(timedelta(seconds=10))
-    assert engraving(pipeline).status == ("skipped" if missing == "run" else "cancelled")
+    pipeline.run_until_idle()
+    assert pipeline.client.get_order("o1").outcome == ("delivered" if missing == "run" else "cancelled")
     assert not any("/skip-step/" in link for link in staff.page("/attention").links)
