@@ -16,7 +16,7 @@ COLUMNS = ["service", "provider", "name", "started_at"]
 def list_connections(cli: Cli) -> None:
     """List each adapter, URL and key that workers have used, with the number of its provider. The latest is last."""
     with cli.runtime() as runtime:
-        stored = sorted(runtime.storage.store().provider_connections.all(), key=lambda row: row.service)
+        stored = runtime.maintenance.provider_connections()
     rows = [{column: getattr(row, column) for column in COLUMNS} for row in stored]
     cli.rows(rows, COLUMNS, empty="no worker has run yet")
 
@@ -36,12 +36,8 @@ def merge(
     This is needed only if the provider has forgotten all earlier requests. It cannot be undone. If they are different
     accounts, goods ship unpaid.
     """
-    from orderwright.application.engine.provider_tracker import RETRY_S, WATCHING_STEPS
-    from orderwright.application.ports.provider_connections import Connection
-
     with cli.runtime() as runtime:
-        connections = runtime.storage.store().provider_connections
-        rows = {row.number: row for row in connections.all() if row.service == service}
+        rows = {row.number: row for row in runtime.maintenance.provider_connections() if row.service == service}
         if missing := {former, current} - rows.keys():
             raise NotFound(f"`orderwright services list` has no provider {min(missing)} for the service {service!a}")
         if rows[former].provider == rows[current].provider:
@@ -53,6 +49,5 @@ def merge(
             return
         if not yes:
             confirm(effect, answer=service, prompt="the service")
-        connections.add(service, Connection(rows[current].fingerprint, rows[current].name), same_as=[former])
-        connections.make_due(WATCHING_STEPS, delay_s=RETRY_S)  # by then, every worker reads the connections again
+        runtime.maintenance.merge_providers(rows[former], rows[current])
     cli.echo(f"merged providers {former} and {current}; their waiting orders continue")

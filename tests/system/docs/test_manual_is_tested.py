@@ -70,7 +70,8 @@ TESTED = {
         "system/deploy/test_going_live.py",
     ),
     "docs/operations/changes.md": (
-        4,
+        8,
+        "system/ordinary_shops/test_changing_providers.py",
         "system/docs/test_changing_export.py",
         "system/docs/test_changing_keys.py",
         "system/docs/test_changing_staging.py",

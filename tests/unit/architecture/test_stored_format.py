@@ -6,6 +6,7 @@ from orderwright.infrastructure.postgres.migration_files import read_migrations
 SCHEMAS_BY_MIGRATION = {
     119: 240,
     120: 242,
+    122: 244,
 }
 """The number of event schemas that can be stored from each migration on. Never change a released migration's entry."""
 
