@@ -51,7 +51,7 @@ class ProviderComparison:
         calls = defaultdict[int, list[PastCall]](list)
         for number, call in self._calls(service, {*self.connections.recent_orders(service), *order_ids}):
             calls[providers.get(number, number)].append(call)
-        same = {number for number in calls.keys() - own if self._knows_any(service, calls[number])}
+        same = {number for number in calls.keys() - own if self._knows_any(service, calls[number], is_new=not own)}
         if self.probe.connections()[service] != connection:
             raise Unavailable("a credential changed while the worker compared the providers")
         is_first_correction = not (own or same) and calls.keys() == set(providers.values()) == {FIRST}
@@ -72,11 +72,12 @@ class ProviderComparison:
                 if call := _past_call(view, service, recorded):
                     yield _provider_at(history, service, recorded.position), call
 
-    def _knows_any(self, service: str, calls: list[PastCall]) -> bool:
+    def _knows_any(self, service: str, calls: list[PastCall], *, is_new: bool) -> bool:
+        """Only a new connection may prove itself by a reference, because another may have issued an equal one."""
         finished = [call for call in calls if call.reference]
         for call in sorted(finished or calls, reverse=True)[:CALLS_PER_PROVIDER]:
             may_have_expired = self.policy.may_act_for(call.at, self.store.now()) <= timedelta(0)
-            if self.probe.knows(service, call, may_have_expired=may_have_expired):
+            if self.probe.knows(service, call, may_have_expired=is_new and may_have_expired):
                 return True
         return False
 

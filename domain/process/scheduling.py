@@ -52,7 +52,7 @@ from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.payments.amount_notices import is_latest_notice_current
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
-from orderwright.domain.process.providers.waiting import waits_for, without_waiting_jobs
+from orderwright.domain.process.providers.waiting import has_pending_refund, waits_for, without_waiting_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.text_changes import service_has_old_texts
@@ -121,7 +121,7 @@ def _all_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
         return jobs | {_sync_job(view)}
     if policy.sync_payments:
         jobs = jobs.union(_sync_while_picking(view))
-    if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
+    if payment.synced_at and has_pending_refund(view):
         return jobs | {_sync_job(view, due=payment.synced_at + PENDING_REFUND_RECHECK)}
     return jobs
 

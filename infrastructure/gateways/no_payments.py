@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import NoReturn
 
 from orderwright.domain import outside
-from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.domain.errors import CommandRefused, unknown_id
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.provider import PaymentFeatures, ProviderDescription
@@ -19,7 +19,7 @@ class NoPaymentGateway:
     """Fails every operation. As a `PaymentHistory`, it reports that a restore cannot have lost any."""
 
     def _fail(self, _request: outside.PaymentRequest) -> NoReturn:
-        raise Poison(
+        raise unknown_id(
             "this order needs a payment gateway, but `payment_service` is `none`: configure the service that the order "
             "was accepted with, then retry this step"
         )

@@ -69,8 +69,8 @@ class GatewayProbe:
                 return call.reference in {"", answer.tracking}
             case None:
                 return may_have_expired and bool(call.reference) and self._has_reference(service, call)
-            case _:
-                return not call.reference
+            case _:  # an answer without a reference counts only if a key that was never used gets none
+                return self._look_up(service, f"{call.key}999") is None
 
     def _look_up(self, service: str, key: str) -> outside.Answer | None:
         if service == PAYMENT:

@@ -18,11 +18,15 @@ CARRIER = "carrier"
 
 
 class ProviderChangeDetected(TimelineEvent, frozen=True, kw_only=True):
-    """The order has unfinished work at the provider `former`, but the worker calls `current`. The order waits."""
+    """The order has unfinished work at the provider `former`, but the worker calls `current`. The order waits.
+
+    `has_pending_call` means that the outcome of a request to the former provider is unknown.
+    """
 
     service: str
     former: str
     current: str
+    has_pending_call: bool
     at: datetime
 
     def _summary(self) -> str:

@@ -32,9 +32,9 @@ from orderwright.domain.process.core.jobs import (
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import is_open, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
-from orderwright.domain.process.core.providers import PAYMENT
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.timing import ended_unseen, is_abandoned, release_date, sync_ordinal
+from orderwright.domain.process.providers.waiting import is_left_behind
 from orderwright.domain.streams import payment_stream
 from orderwright.domain.values import Money, format_money
 
@@ -63,7 +63,7 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
     if key.ordinal != sync_ordinal(view):  # every payment event changes the ordinal
         return StepResult()
     current = view.payment.reference
-    is_missing = current not in response.states and (PAYMENT, current) not in view.process.providers.former
+    is_missing = current not in response.states and not is_left_behind(view, current)
     if view.payment.holds_money() and view.has_unshipped_goods() and is_missing:
         raise Poison(
             f"the payment provider has no payment {current} for this order: check the account and its mode "

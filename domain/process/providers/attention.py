@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.providers import CARRIER, PAYMENT, describe_service
-from orderwright.domain.process.providers.waiting import awaited_services, pending_keys
+from orderwright.domain.process.providers.waiting import awaited_services, has_pending_refund, pending_keys
 
 
 def provider_change_items(view: OrderView) -> Iterator[Item]:
@@ -30,7 +30,12 @@ def _way_out(view: OrderView, service: str) -> str:
             "this item, and record the answer in the order's dead letter."
         )
     if service == PAYMENT:
-        return _payment_way_out(view)
+        advice = _payment_way_out(view)
+        if has_pending_refund(view):
+            advice += " First make sure that the pending refund has arrived, because workers then stop checking it."
+        if any(parcel.picking and parcel.pick for parcel in view.fulfillments.values()):
+            advice += " Do none of this while a warehouse service can still ship a parcel."
+        return advice
     if service == CARRIER:
         return (
             "Otherwise, record any parcel that has left, and dismiss this item. The current carrier then sells any new "
@@ -44,6 +49,8 @@ def _way_out(view: OrderView, service: str) -> str:
 
 def _payment_way_out(view: OrderView) -> str:
     payment = view.payment
+    if not (payment.remainder() or payment.unused or view.has_unshipped_goods()):
+        return "Otherwise, check the payment at the former provider, and dismiss this item."
     if payment.taken or not (payment.remainder() or payment.unused or payment.unsettled_surcharges()):
         return (
             "Otherwise, check that the former provider still has the customer's money, and dismiss this item. Any "
@@ -55,7 +62,10 @@ def _payment_way_out(view: OrderView) -> str:
             "dismiss this item, and record that amount as paid elsewhere."
         )
     else:
-        advice = "Otherwise, void the authorization at the former provider, and dismiss this item."
+        advice = (
+            "Otherwise, void the authorization at the former provider, or refund it if the checkout has "
+            "captured it, and dismiss this item."
+        )
     if view.has_unshipped_goods():
         advice += " The current provider then charges for the remaining goods, which can need a new payment method."
     return advice

@@ -16,14 +16,31 @@ _WAREHOUSE_CALLS = {"pick", "stand_down"}
 
 def waits_for(view: OrderView, service: str) -> bool:
     """Return whether the order waits for a provider that was replaced."""
-    is_detected = service in view.process.providers.changes
-    return is_detected and not is_released(view, service) and has_unfinished_work(view, service)
+    change = view.process.providers.changes.get(service)
+    return change is not None and change[0] not in view.process.dismissed and has_unfinished_work(view, service)
 
 
 def is_released(view: OrderView, service: str) -> bool:
-    """Return whether staff have decided that the order continues without its provider."""
-    change = view.process.providers.changes.get(service)
-    return change is not None and change[0] in view.process.dismissed
+    """Return whether staff have decided that the order continues without its provider.
+
+    A decision about a pending call ends with that call, because its result can be a payment that staff must still void.
+    """
+    if service not in view.process.providers.changes:
+        return False
+    key, change = view.process.providers.changes[service]
+    return key in view.process.dismissed and (not change.has_pending_call or bool(pending_keys(view, service)))
+
+
+def is_left_behind(view: OrderView, payment: str | None) -> bool:
+    """Return whether the order has continued without the provider of this payment."""
+    return (PAYMENT, payment) in view.process.providers.former
+
+
+def has_pending_refund(view: OrderView) -> bool:
+    """Return whether the order's provider has yet to report the outcome of a refund."""
+    payment = view.payment
+    pending = [payment.receipts[parcel] for _, parcel, share in payment.shares() if share.state == "pending"]
+    return any(not is_left_behind(view, receipt.authorization) for receipt in pending)
 
 
 def awaited_services(view: OrderView) -> list[str]:
@@ -116,9 +133,12 @@ def has_unfinished_work(view: OrderView, service: str) -> bool:
         return True
     if service == PAYMENT:
         payment = view.payment
-        holds_money = payment.remainder() > 0 and not payment.void_failed
+        holds_money = (
+            payment.remainder() > 0 and not payment.void_failed and not is_left_behind(view, payment.reference)
+        )
         is_paid_ahead = payment.external_captures and view.has_unshipped_goods()
-        return bool(holds_money or is_paid_ahead or payment.unused or payment.unsettled_surcharges())
+        is_unsettled = payment.unused or payment.unsettled_surcharges() or has_pending_refund(view)
+        return bool(holds_money or is_paid_ahead or is_unsettled)
     if service == CARRIER:
         returns = view.returns.by_number.values()
         has_unused_return_label = any(item.label.purchased and item.label_call() for item in returns)

@@ -63,14 +63,16 @@ def explain_rejected_token(
 ) -> outside.Answer | Exception:
     """Return the response, or a decline that keeps the order open if the token may be that of the former gateway."""
     provider = context.providers.get(PAYMENT)
-    if key.step is not Step.AUTHORIZE or not (provider and provider.since and view.placed.placed_at < provider.since):
+    if key.step is not Step.AUTHORIZE or not (provider and provider.since):
+        return response
+    if view.placed.placed_at > provider.since + context.policy.authorization_life:  # until then, old checkouts arrive
         return response
     if view.payment.references() or view.order.former_tokens:  # the order needs a new payment method
         return (
             outside.PaymentDeclined(code="unknown_payment_method", hard=False) if is_unknown_id(response) else response
         )
     is_unknown = is_unknown_id(response)
-    if isinstance(response, outside.PaymentDeclined):
+    if isinstance(response, outside.PaymentDeclined) and view.placed.placed_at < provider.since:
         is_unknown = response.available is None and response.code != outside.MUST_ACT
     # With this code, staff check whether the customer has paid at the former gateway.
     return outside.PaymentDeclined(code=outside.PROVIDER_CHANGED, hard=False) if is_unknown else response
@@ -86,7 +88,13 @@ def _wait_for_provider(view: OrderView, key: JobKey, service: str, context: Cont
         return _compare_first(view, key, service)
     former = provider.names.get(number, f"provider {number}")
     if waiting.has_unfinished_work(view, service) and not waiting.is_released(view, service):
-        detected = ProviderChangeDetected(service=service, former=former, current=provider.name, at=context.now)
+        detected = ProviderChangeDetected(
+            service=service,
+            former=former,
+            current=provider.name,
+            has_pending_call=bool(waiting.pending_keys(view, service)),
+            at=context.now,
+        )
         return StepResult(changes=on_process(view, detected), again_after=_AT_ONCE)
     if not waiting.pending_keys(view, service):
         return None
@@ -109,11 +117,12 @@ def _assign(view: OrderView, service: str, context: Context) -> Changes:
     is_same = view.process.providers.of(service) in provider.numbers
     if not provider.numbers or (is_same and service not in view.process.providers.changes):
         return ()
+    leaves_provider = not is_same or (waiting.is_released(view, service) and not waiting.pending_keys(view, service))
     assigned = ProviderAssigned(
         service=service,
         number=min(provider.numbers),
         name=provider.name,
-        former_references=() if is_same else waiting.references(view, service),
+        former_references=waiting.references(view, service) if leaves_provider else (),
         at=context.now,
     )
     return on_process(view, assigned)
@@ -140,12 +149,10 @@ def _is_former(view: OrderView, service: str, reference: str, context: Context) 
 
 
 def _end_former_authorization(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
-    """Replace an authorization that this provider cannot capture, before goods leave under it."""
+    """Replace an authorization that staff were asked to void, before goods leave under it."""
     payment = view.payment
     is_usable = payment.holds_money() and not payment.taken
-    if not (is_usable and waiting.sends_goods(view, key)):
-        return None
-    if not _is_former(view, PAYMENT, payment.reference or "", context):
+    if not (is_usable and waiting.is_left_behind(view, payment.reference) and waiting.sends_goods(view, key)):
         return None
     return StepResult(changes=on_payment(view, RecordExpiring(at=context.now)), again_after=_SHORT_WAIT)
 
@@ -201,4 +208,4 @@ def _instead_of_request(view: OrderView, key: JobKey, result: StepResult, former
 
 
 def _ask_former_provider(former: str) -> str:
-    return f"this request belongs to the former provider, {former}; find out there what happened, and record that"
+    return f"this request belongs to the former provider, {former}; find out there what happened, and record that with `orderwright dlq resolve`"

@@ -377,7 +377,13 @@ SHAPES |= {
     "ShopConflictResolved": {"number": "count", "at": "timestamp"},
     "AmountNoticePrepared": {"amount": MONEY, "at": "timestamp"},
     "DelayEmailPrepared": {"units": [UNITS], "expected_on": "date?", "at": "timestamp"},
-    "ProviderChangeDetected": {"service": "nonblank", "former": "nonblank", "current": "nonblank", "at": "timestamp"},
+    "ProviderChangeDetected": {
+        "service": "nonblank",
+        "former": "nonblank",
+        "current": "nonblank",
+        "has_pending_call": "flag",
+        "at": "timestamp",
+    },
     "ProviderAssigned": {
         "service": "nonblank",
         "number": "amount",

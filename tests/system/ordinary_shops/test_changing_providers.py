@@ -10,6 +10,7 @@ import pytest
 from orderwright.application.order_views import read_views
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
+from tests.kit.servers import examplepay
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.simulator import Simulator
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
@@ -286,6 +287,59 @@ def test_a_call_with_an_unknown_outcome_is_not_repeated_elsewhere(team, setting,
         assert len(keys(team.new, table)) == 1
 
 
+def test_a_resolved_authorization_is_not_repeated_until_staff_have_voided_it(automatic):
+    team = automatic
+    team.deploy()
+    team.old.behave(faults_of={"authorize": LOST_RESPONSE, **NO_LOOKUPS})
+    team.order("A-1", "CUP")
+    team.deploy(payment_service=team.new.url)
+    team.dismiss()
+    team.resolve("--happened --reference auth_1")
+    assert team.waits()
+    assert keys(team.new, "requests") == keys(team.old, "scans") == []
+
+
+@pytest.mark.parametrize("hours", [0, 2])
+def test_an_authorization_that_staff_have_voided_is_replaced_even_if_its_gateway_is_back(automatic, hours):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.deploy(payment_service=team.new.url)
+    team.dismiss()
+    team.shop.wait(hours=hours)
+    team.deploy(payment_service=team.old.url)
+    team.restock()
+    assert team.old.rows("SELECT key FROM authorizations WHERE captured > 0") == [("A-1:auth:2",)]
+
+
+def test_without_a_gateway_a_dismissed_order_waits_for_a_payment_made_elsewhere(automatic):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.deploy(payment_service="none")
+    team.dismiss()
+    team.restock()
+    assert team.items() == [("A-1", "hold")]
+    team.run("orders collect A-1 --how elsewhere")
+    team.settle()
+    assert team.view().order.closed == "delivered"
+
+
+def test_a_pending_refund_and_a_late_checkout_of_the_former_account_are_listed(automatic, accounts):
+    team = automatic
+    first, second = accounts
+    team.deploy(payment_service="stripe", stripe_url=first.url, stripe_secret_key=SECRET_KEY)
+    team.order("A-1", "CUP", token=first.paid(card="pm_card_pendingRefund"))
+    team.run("payments refund A-1 --all")
+    team.deploy(stripe_url=second.url)
+    team.order("A-2", "CUP", token=first.paid())
+    team.shop.wait(hours=7)
+    assert team.items() == [("A-1", "provider_change"), ("A-2", "hold")]
+    team.dismiss()
+    team.shop.wait(hours=7)
+    assert team.shop.rows("jobs list --order A-1") == []
+
+
 def test_workers_with_two_gateways_send_each_capture_to_its_own(automatic):
     team = automatic
     team.deploy()
@@ -359,6 +413,16 @@ def test_a_corrected_url_needs_no_person(automatic, is_first):
     team.deploy(payment_service=team.old.url)
     assert team.view().order.closed == "delivered"
     assert team.providers("payment") == [0]
+
+
+def test_a_new_option_of_a_custom_adapter_needs_no_person(automatic):
+    team = automatic
+    with examplepay.sandbox() as sandbox:
+        team.configure(provider_examplepay_url=sandbox.url, provider_examplepay_api_key="test_key")
+        team.deploy(payment_service="examplepay:PROVIDER", sync_payments=True, provider_examplepay_webhook_secret="1")
+        team.order("A-1", "POT", token=sandbox.account.checkout(1000, captured=False)["id"])
+        team.deploy(provider_examplepay_webhook_secret="2")
+        assert team.providers("payment") == [0, 0]
 
 
 def test_nothing_ships_while_a_new_connection_does_not_answer(automatic):
