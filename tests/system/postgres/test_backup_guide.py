@@ -40,6 +40,7 @@ def ship(server: Server, schema: str, directory: Path, simulator: Simulator, *, 
     with writer.running("worker", "--gateway-url", simulator.url, **broker) as worker:
         await_that(lambda: count_events(server.url(schema), "OrderClosed") == orders, within_s=60)
         assert worker.stop().code == 0
+    assert not worker.has_output("another database")
 
 
 def assert_usable(server: Server, schema: str, directory: Path, simulator: Simulator) -> None:
