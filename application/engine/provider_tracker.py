@@ -34,7 +34,8 @@ WATCHING_STEPS = (Step.ALLOCATE, Step.SHIP, Step.DELIVER, Step.RECOVER)
 """The steps that would notice a change of provider only at their next timer. They are safe to run early."""
 WAIT_S = 3.0  # how long a caller waits for a comparison
 RETRY_S = 5.0  # the pause after a failed comparison, and the age at which the stored connections are read again
-GIVE_UP_S = 120.0  # how long a comparison may run, and how long a "no" without a finished call to ask about holds
+GIVE_UP_S = 120.0  # how long a comparison may run
+UNCERTAIN_S = 15.0  # how long a "no" holds if there was no finished call to ask about
 
 
 @dataclass(slots=True)
@@ -46,6 +47,7 @@ class _Comparisons:
     running: Future[None] | None = None
     started_at: float = -inf
     error: str = ""
+    has_no_predecessor: bool = False  # no other provider has finished a call
 
 
 class ProviderTracker:
@@ -169,12 +171,13 @@ class ProviderTracker:
             own = rows[-1]
         same = [row for row in rows if row.provider == own.provider]
         changes = [row.changed_at for row in same if row.changed_at]
+        is_first = len(same) == len(rows) or (connection and self._state(service, connection).has_no_predecessor)
         return CurrentProvider(
             name=names[own.number],
             numbers=frozenset(row.number for row in same),
             others=others,
             names=names,
-            since=max(changes) if changes and len(same) < len(rows) else None,
+            since=max(changes) if changes and not is_first else None,
         )
 
     # --- comparisons ---
@@ -183,7 +186,10 @@ class ProviderTracker:
         return self._comparisons.setdefault((service, connection), _Comparisons())
 
     def _note_undecided(self, service: str, connection: Connection, views: Iterable[OrderView]) -> bool:
-        """Remember an order of each provider that is still to compare. Return whether there is any."""
+        """Remember an order of each provider that is still to compare. Return whether a comparison is needed.
+
+        One also confirms a change of the payment gateway, because that changes the meaning of a decline.
+        """
         provider = self._provider(service)
         undecided: dict[int, str] = {}
         for view in views:
@@ -192,7 +198,7 @@ class ProviderTracker:
             undecided |= {n: view.order_id for n in numbers if not provider.is_decided(n) and has_used(view, service)}
         state = self._state(service, connection)
         state.undecided = state.undecided | undecided
-        return bool(undecided)
+        return bool(undecided) or (service == PAYMENT and provider.since is not None and state.running is None)
 
     def _compare(self, connections: Iterable[tuple[str, Connection]]) -> None:
         """Start the comparisons that are due. Wait briefly for the new ones, unless their provider has been failing."""
@@ -231,9 +237,10 @@ class ProviderTracker:
             state.error = f"cannot ask {connection.name} whether it is the former provider: {cause}"
             log.warning("cannot compare the providers", service=service, reason=state.error, throttle=True)
         else:
-            others = dict.fromkeys(undecided, time.monotonic() + GIVE_UP_S)
+            others = dict.fromkeys(undecided, time.monotonic() + UNCERTAIN_S)
             others |= {row.number: inf for row in self._rows_of(service) if row.provider in certain}
             state.others = state.others | others
+            state.has_no_predecessor = inf not in state.others.values()
             state.undecided = {}
             state.error = ""
         done.set_result(None)

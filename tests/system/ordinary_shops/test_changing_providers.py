@@ -450,6 +450,18 @@ def test_two_connections_from_before_the_first_order_are_recognized_later(automa
     assert team.view().process.providers.detections == 0
 
 
+def test_a_decline_is_final_if_no_former_gateway_has_a_payment(automatic):
+    team = automatic
+    team.run("settings set paused=authorize --reason test")
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.old.behave(hard_decline_share=1.0)
+    team.deploy(payment_service=other_name(team.old))
+    team.run("settings unset paused --reason test")
+    team.deploy()
+    assert team.view().order.cancelled
+
+
 def test_an_operator_merges_a_provider_that_has_forgotten_its_requests(automatic):
     team = automatic
     team.deploy()
