@@ -53,7 +53,7 @@ def reload_secret(text: str, *, is_valid: Callable[[str], bool] = bool) -> str:
     if not isinstance(text, FileText):
         return text
     try:
-        if not text.absolute_path.is_file():  # reading a pipe again would block
+        if text.absolute_path.exists() and not text.absolute_path.is_file():  # reading a pipe again would block
             return text.latest
         content = _read(text.absolute_path, is_multiline=text.is_multiline)
     except (Misconfigured, OSError) as error:

@@ -109,6 +109,11 @@ def shipping_notice(view: OrderView, number: int) -> str:
     for other, cancelled in view.fulfillments.items():
         if cancelled.stood_down and is_on_paper(cancelled):
             notices.append(f"parcel {other} was cancelled after it was printed, so check that its box has not left")
+    steps = view.process.custom_steps
+    for step in steps.planned:
+        is_finished = steps.run(step.name, number).status in {"done", "skipped", "cancelled"}
+        if step.before == "dispatch" and not is_finished:
+            notices.append(f"parcel {number} left before the step {step.name} was done")
     if view.order.holds:
         notices.append("the order is on hold")
     return join("; ", notices)

@@ -31,7 +31,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(600)]
 
 UNREACHABLE = CLOSED_ADDRESS
 COMMANDS = (
-    *("config show --origin", "config show --json", "doctor", "orders show S-0-00000"),
+    *("config show --origin", "config show --json", "doctor", "orders show S-1-00000"),
     *("dlq list", "dlq show 1", "dlq show 2 --json", "reconcile"),
 )
 SECRETS: Mapping[str, str] = {
@@ -98,9 +98,9 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
         with start_deployment(tmp_path, Random(1), plan) as shop:
             shop.stock_up(orders=50, rare=50)
             overrides = (
+                environment(stripe_url=echo_url, retries="payment:attempts=3"),  # no earlier payment to ask about
                 {},
                 environment(risk_service=echo_url),
-                environment(stripe_url=echo_url, retries="payment:attempts=3"),
                 environment(mail_service=f"smtp://{quote(USER)}@127.0.0.1:{echo_smtp_port}"),
             )
             for number, override in enumerate(overrides):
@@ -112,9 +112,9 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
                 master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"]
             )
             _run_commands(shop, {}, *COMMANDS)
-            _run_commands(shop, wrong_key, "orders show S-0-00000", "doctor")
+            _run_commands(shop, wrong_key, "orders show S-1-00000", "doctor")
             for fault in (
-                *overrides[1:],
+                *filter(None, overrides),
                 unreachable,
                 environment(
                     carrier_service="easypost",

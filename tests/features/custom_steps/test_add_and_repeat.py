@@ -118,6 +118,15 @@ def test_a_step_that_was_undone_runs_again_even_if_its_parcel_has_left_meanwhile
     assert shop.view("o1").order.closed
 
 
+def test_staff_are_told_if_a_parcel_leaves_before_an_added_step_has_started(shop):
+    shop.fill(cup=3, pot=1)
+    shop.submit()
+    shop.add_step(before="dispatch")
+    with shop.delaying("o1"):
+        add(shop)
+        assert "erp" in shop.do(c.ShipParcel("o1", parcel=1, tracking="T1")).notice
+
+
 def test_a_cancellation_ends_a_repeat(shop):
     shop.add_step(result=DONE)
     shop.submit()

@@ -19,7 +19,8 @@ from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, order
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
 
-ADD_BLOCK, REPEAT = Page("docs/operations/changes.md").shell_blocks_under("Deploy a step")
+ADD_BLOCK, REPEAT_OLD_RUNS = Page("docs/operations/changes.md").shell_blocks_under("Deploy a step")
+REPEAT = REPEAT_OLD_RUNS.replace(" until=1h", "")
 PREVIEW, ADD = ADD_BLOCK.splitlines()
 ALL = "--all-matching step=engraving --reason 'a private remark' --key k --yes"
 
@@ -159,8 +160,9 @@ def test_an_interrupted_repeat_resumes_after_the_worker_has_finished_the_first_o
 
 def test_a_repeat_follows_its_filter_and_lists_the_parcels_that_have_shipped(pipeline):
     submit(pipeline, "A", "B", "C")
-    for terms, expected in {"order=A,C": "AC", "order!=A": "BC", "order~b": "B", "until=1h": ""}.items():
+    for terms, expected in {"order=A,C": "AC", "order!=A": "BC", "order~b": "B"}.items():
         assert "".join(row[0] for row in outcomes(f"{REPEAT} {terms} --dry-run")) == expected
+    assert outcomes(REPEAT_OLD_RUNS) == {}
     cli("parcels shipped A --tracking T1")
     assert outcomes(f"{REPEAT} --limit 1", PARTIAL) == {"A parcel 1": "too_late", "B parcel 1": "applied"}
 
