@@ -27,7 +27,7 @@ def _way_out(view: OrderView, service: str) -> str:
     if keys := pending_keys(view, service):
         return (
             f"Otherwise, find out whether the former provider executed the request {', '.join(keys)}. Then dismiss "
-            "this item, and record the answer in the order's dead letter."
+            "this item, and record the answer at the order's failed step."
         )
     if service == PAYMENT:
         advice = _payment_way_out(view)
@@ -43,7 +43,7 @@ def _way_out(view: OrderView, service: str) -> str:
         )
     return (
         "Otherwise, record each parcel that the former service has shipped. Have it cancel the other picks, dismiss "
-        "this item, and record each cancellation in the order's dead letters."
+        "this item, and record each cancellation at the order's failed steps."
     )
 
 

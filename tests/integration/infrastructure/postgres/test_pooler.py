@@ -152,6 +152,7 @@ def test_session_locks_are_used_only_on_dedicated_connections() -> None:
     assert files == {
         "job_queue.sql",  # the liveness lock
         "migrate.py",  # the migration lock
+        "guard.py",  # the outbox forwarder, which has a pool of its own and takes no lock through a pooler
         "projections.sql",  # a rebuild
         "pgmq_transport.py",  # the consumer of a reply queue
     }
