@@ -32,7 +32,7 @@ def _way_out(view: OrderView, service: str) -> str:
     if service == PAYMENT:
         advice = _payment_way_out(view)
         if has_pending_refund(view):
-            advice += " First make sure that the pending refund has arrived, because workers then stop checking it."
+            advice += " First make sure that the pending refund has arrived, because nothing checks it afterward."
         if any(parcel.picking and parcel.pick for parcel in view.fulfillments.values()):
             advice += " Do none of this while a warehouse service can still ship a parcel."
         return advice

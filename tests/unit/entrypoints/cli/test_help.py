@@ -62,7 +62,7 @@ GROUPS = {
     "users": {"add", "list", "remove", "password", "role"},
     "config": {"show", "database-url"},
     "schemas": {"export"},
-    "services": {"check", "openapi"},
+    "services": {"check", "list", "merge", "openapi"},
     "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "resolve"},
 }
 TOP_LEVEL_COMMANDS = {
