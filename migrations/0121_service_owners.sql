@@ -16,7 +16,8 @@ CREATE TABLE service_members (
     instance text NOT NULL,
     counts jsonb NOT NULL,
     admitted boolean NOT NULL,
-    expires_at timestamptz NOT NULL
+    expires_at timestamptz NOT NULL,
+    backend_pid integer
 );
 
 COMMENT ON TABLE service_members IS 'the broker consumers and etcd lease owners of this database';

@@ -7,6 +7,7 @@ customer keys, so a login that cannot read that table cannot test a guess.
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
+from urllib.parse import unquote
 
 from pydantic import SecretStr
 
@@ -33,12 +34,15 @@ class SettingFingerprints:
             origin = origins.get(name, "default")
             if origin == "flag" or _LOCAL.fullmatch(name):
                 continue
+            source = origin if origin in {"default", "environment"} else "file"
+            if name in {"broker_url", "outbox_url"} and value:  # an open connection does not follow a changed file
+                self._fixed[f"{name} namespace"] = self._fingerprint(source, name, _namespace(value.get_secret_value()))
             if name in NEEDS_RESTART:
                 self._fixed[name] = self._fingerprint("secret", name, value.get_secret_value() if value else "")
             elif isinstance(value, SecretStr) and (name.endswith("_url") or name == "etcd_password"):
                 self._add_login(name, value.get_secret_value(), settings.etcd_user)
             else:
-                self._add(name, value, origin if origin in {"default", "environment"} else "file")
+                self._add(name, value, source)
 
     def current(self) -> dict[str, str]:
         """Return `SOURCE HASH` by setting name. A secret from a file has the value that the process would send now."""
@@ -76,6 +80,12 @@ class SettingFingerprints:
 
     def _fingerprint(self, source: str, name: str, text: str) -> str:
         return f"{source} {self._hash(f'{name}={text}')}"
+
+
+def _namespace(url: str) -> str:
+    """Return the virtual host or database name. Omit the server, which each host may reach at another address."""
+    match = re.search(r"\bdbname\s*=\s*'?([^\s&']*)", url) or re.search(r"://[^/?;]*/([^?;]*)", url)
+    return unquote(match[1]).strip("/") if match else ""
 
 
 def _leaves(path: str, value: object) -> Iterator[tuple[str, object]]:

@@ -28,10 +28,11 @@ class QueueGuard:
         self._next_check = 0.0
 
     def joining(self, connection: BrokerConnection, queues: Sequence[str]) -> AbstractContextManager[Member]:
-        return self._ownership().joining(queues, _counter(connection, *queues))
+        counted = [queue for queue in queues if queue != DEAD_QUEUE]  # a shop may have its own reader of dead letters
+        return self._ownership().joining(counted, _counter(connection, *counted))
 
     def verify(self, connection: BrokerConnection) -> None:
-        self._ownership().verify(_counter(connection, DEAD_QUEUE))
+        self._ownership().verify(_counter(connection))
 
     def take_over(self, connection: BrokerConnection) -> None:
         self._ownership().take_over(_counter(connection))
@@ -62,5 +63,4 @@ class QueueGuard:
 
 
 def _counter(connection: BrokerConnection, *further_queues: str) -> CountMembers:
-    """Omit the dead-letter queue by default, so that a shop's own reader of it does not stop the orders."""
     return partial(connection.count_consumers, sorted({*QUEUES, *further_queues}))

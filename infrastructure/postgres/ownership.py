@@ -9,8 +9,10 @@ is foreign. In etcd, the lease owners take the place of the consumers. Both are 
   at most one of two simultaneous newcomers stays. A newcomer never stops a member that has joined.
 - Registrations name the running instance of the database, so they are void in a copy. After a restart or failover,
   the running members renew them. A member that cannot renew leaves, which frees the service for a restored database.
-- An instance that has had a member is the owner. It resumes as soon as no foreign member is in its way.
-- Any other instance records its refusals, so that it does not take over while the owner restarts:
+- The registration of a killed process, or one from before a failover, may stand for a connection that is still open, or
+  hide a foreign member. A joining member waits until that is clear, and records no refusal.
+- An instance that has had a member is the owner, unless it is refused. Only the owner writes without a check.
+- An instance without a running member records its refusals, so that it does not take over while the other restarts:
 
       refused for less than `linger_s`    it saw a process that was exiting, and may join at once
       refused for less than `TTL`         it may have seen a failed host's connections, and waits for another `TTL`
@@ -70,7 +72,10 @@ class Ownership:
 
     @contextmanager
     def joining(self, resources: Collection[str], count: CountMembers) -> Iterator["Member"]:
-        """Register a member, which subscribes in the block. After an error, the caller must unsubscribe it."""
+        """Register a member, which subscribes in the block. After an error, the caller must unsubscribe it.
+
+        A member without resources is checked, but does not make this database the owner.
+        """
         self._check(count, joining=resources)
         member = Member(self, resources)
         member.register(admitted=False)
@@ -116,25 +121,34 @@ class Ownership:
 
     def _claim(self, arguments: Mapping[str, Any]) -> tuple[bool, bool]:
         [(is_owner, is_refused)] = self.database.rows(_SQL["claim"], arguments)
-        return is_owner, is_refused and not is_owner
+        return is_owner and not is_refused, is_refused
 
-    def _check(self, count: CountMembers, *, joining: Collection[str] = (), ignore_refusal: bool = False) -> None:
+    def _check(
+        self, count: CountMembers, *, joining: Collection[str] | None = None, ignore_refusal: bool = False
+    ) -> None:
         arguments = self.arguments()
-        foreign = Counter(count(arguments["instance"]))  # first, because a member registers before it subscribes
+        counted = Counter(count(arguments["instance"]))  # first, because a member registers before it subscribes
         members = self.database.rows(_SQL["members"], arguments)
         is_owner, is_refused = self._claim(arguments)
+        registered: Counter[str] = Counter()
+        trusted: Counter[str] = Counter()
         in_use: set[str] = set()
-        for counts, is_admitted, is_earlier_release in members:
+        for counts, is_admitted, is_earlier_release, is_this_instance, is_running in members:
+            registered.update(counts)
+            if not is_this_instance:
+                continue
             if is_earlier_release:
                 return
-            foreign -= Counter(counts)
-            in_use.update(counts if is_admitted else ())
-        conflicts = set(+foreign)
-        if is_owner and joining:  # a stray consumer must not keep the owner from replacing or adding a process
-            conflicts &= set(joining) - in_use
+            if is_running or joining is None:
+                trusted.update(counts)
+            if is_running and is_admitted:
+                in_use.update(counts.keys() & counted.keys())
+        conflicts = set(counted - trusted)
+        if is_owner and joining is not None and (joining or in_use):
+            conflicts &= set(joining) - in_use  # a stray consumer must not keep the owner from adding a process
         separate = f"give each database its own `{self.setting}`"
         if conflicts:
-            if joining and not is_owner and not in_use:
+            if joining and not in_use and conflicts & set(counted - registered):
                 self.database.execute(_SQL["refuse"], arguments)
             names = ", ".join(sorted(conflicts)[:3]) + (", ..." if len(conflicts) > 3 else "")
             raise UsedByAnotherDatabase(
@@ -155,6 +169,7 @@ class Member:
         self._ownership = ownership
         self._id = uuid4()
         self._counts = Counter(resources)
+        self._is_counted = bool(resources)
         self._renewed_at = monotonic()
         self._stopping = threading.Event()
 
@@ -170,7 +185,7 @@ class Member:
     def register(self, *, admitted: bool) -> None:
         arguments = self._ownership.arguments() | {"id": self._id, "counts": Jsonb(self._counts), "admitted": admitted}
         self._ownership.database.execute(_SQL["register"], arguments)
-        if admitted:
+        if admitted and self._is_counted:
             self._ownership.database.execute(_SQL["own"], arguments)
         self._renewed_at = monotonic()
 

@@ -11,8 +11,11 @@ SELECT coalesce(c.instance = %(instance)s, false),
 FROM (SELECT) one LEFT JOIN service_claims c ON c.address = %(address)s
 
 -- name: members
-SELECT m.counts, m.admitted, m.namespace IS NULL FROM service_members m
-WHERE m.instance = %(instance)s AND m.expires_at > now() AND (m.namespace = %(namespace)s OR m.namespace IS NULL)
+-- A member counts as running while the session of its last renewal exists, and for `linger` after that renewal.
+SELECT m.counts, m.admitted, m.namespace IS NULL, m.instance = %(instance)s,
+    m.expires_at - %(ttl)s > now() - %(linger)s OR EXISTS (SELECT FROM pg_stat_activity a WHERE a.pid = m.backend_pid)
+FROM service_members m
+WHERE m.expires_at > now() AND (m.namespace = %(namespace)s OR m.namespace IS NULL)
 
 -- name: refuse
 -- A refusal that has ended by itself does not count toward the next one.
@@ -26,10 +29,11 @@ INSERT INTO service_claims AS c (address, instance) VALUES (%(address)s, %(insta
 ON CONFLICT (address) DO UPDATE SET instance = excluded.instance, first_refused_at = NULL, last_refused_at = NULL
 
 -- name: register
-INSERT INTO service_members (id, namespace, instance, counts, admitted, expires_at)
-VALUES (%(id)s, %(namespace)s, %(instance)s, %(counts)s, %(admitted)s, now() + %(ttl)s)
+INSERT INTO service_members (id, namespace, instance, counts, admitted, expires_at, backend_pid)
+VALUES (%(id)s, %(namespace)s, %(instance)s, %(counts)s, %(admitted)s, now() + %(ttl)s, pg_backend_pid())
 ON CONFLICT (id) DO UPDATE
-SET instance = excluded.instance, counts = excluded.counts, admitted = excluded.admitted, expires_at = excluded.expires_at
+SET instance = excluded.instance, counts = excluded.counts, admitted = excluded.admitted,
+    expires_at = excluded.expires_at, backend_pid = excluded.backend_pid
 
 -- name: unregister
 DELETE FROM service_members WHERE id = %(id)s OR expires_at < now()

@@ -156,6 +156,17 @@ def test_a_database_that_replaces_a_killed_installation_needs_no_operator(node, 
             await_orders(dsn, 1)
 
 
+def test_a_shop_may_have_its_own_reader_of_dead_letters(node, database, tmp_path, stack):
+    stack.enter_context(amqp_connection(node.url)).channel().basic_consume("ow_dead", callback=lambda _: None)
+    shop = installation(tmp_path, database, login(node, "doctor"))
+    stack.enter_context(shop.running("dlq-consumer", **login(node, "keeper")))
+    await_that(lambda: execute(database, "SELECT 1 FROM service_members WHERE admitted"), within_s=60)
+    stack.enter_context(shop.running("intake", **login(node, "intake")))
+    stack.enter_context(amqp_client(node.url)).send(order_line(1))
+    await_orders(database, 1)
+    assert conflicts(shop) == {}
+
+
 def test_a_rolling_upgrade_is_not_refused(node, empty_database, tmp_path, stack):
     new = installation(tmp_path, empty_database, login(node, "intake"))
     old = checkout_release(RELEASE_0_6_0, tmp_path / "old", {"DATABASE_URL": empty_database, **login(node, "intake")})

@@ -79,6 +79,34 @@ def test_a_stray_consumer_is_reported_but_does_not_stop_the_owner(database, serv
         claim.verify(service.count)
 
 
+@pytest.mark.parametrize("change", ["expires_at = expires_at - interval '3 s'", "instance = 'before the failover'"])
+def test_a_dead_member_hides_no_consumer_and_causes_no_lasting_refusal(database, service, change):
+    killed, restarted = service.claim(database), service.claim(database)
+    service.join(killed).stop(has_unsubscribed=False)
+    killed.database.close()
+    sessions = "SELECT 1 FROM service_members JOIN pg_stat_activity ON pid = backend_pid"
+    await_that(lambda: not restarted.database.rows(sessions))
+    restarted.database.execute(f"UPDATE service_members SET {change}")
+    assert not service.join(restarted)
+    assert restarted.database.rows("SELECT last_refused_at FROM service_claims") == [(None,)]
+    service.consumers = 0
+    assert service.join(restarted)
+
+
+def test_a_former_owner_stays_refused_while_the_other_database_restarts(database, service):
+    former = service.claim(database)
+    former.take_over(service.count)
+    service.consumers = 1
+    with pytest.raises(UsedByAnotherDatabase), former.joining([], service.count):
+        pass
+    assert not service.join(former)
+    former.database.execute("UPDATE service_claims SET first_refused_at = first_refused_at - interval '5 min'")
+    service.consumers = 0
+    assert not service.join(former)
+    former.take_over(service.count)
+    assert service.join(former)
+
+
 def test_a_member_that_cannot_reach_its_database_leaves(database, service, monkeypatch):
     claim = service.claim(database)
     member = service.join(claim)

@@ -23,6 +23,10 @@ ZONE = 'time_zone = "Europe/Berlin"\n'
         pytest.param({}, {"PREVIOUS_MASTER_KEY": "k" * 32}, ["previous_master_key"], id="master key"),
         pytest.param({"BROKER_URL": "amqp://u:a@h"}, {"BROKER_URL": "amqp://u:b@h"}, ["broker_url"], id="password"),
         pytest.param({"BROKER_URL": "amqp://u:a@h"}, {"BROKER_URL": "amqp://v:b@h"}, [], id="another login"),
+        pytest.param({"BROKER_URL": "amqp://u:a@h/a"}, {"BROKER_URL": "amqp://v:b@h/b"}, ["broker_url"], id="vhost"),
+        pytest.param({"BROKER_URL": "amqp://u:a@h//"}, {"BROKER_URL": "amqp://u:a@i/%2F"}, [], id="another address"),
+        pytest.param({"OUTBOX_URL": "dbname=a"}, {"OUTBOX_URL": "dbname=b"}, ["outbox_url"], id="database"),
+        pytest.param({"OUTBOX_URL": "dbname=a"}, {"OUTBOX_URL": "postgresql://h/a"}, [], id="another notation"),
         pytest.param(
             {"file": SHOP}, {"file": SHOP, "SHOP_MAIN_KEY": "a", "MAIL_PASSWORD": "a"}, [], id="role's secret"
         ),
@@ -41,3 +45,14 @@ def test_only_a_difference_that_a_restart_removes_is_reported(tmp_path, worker, 
         return SettingFingerprints(settings, origins, lambda text: sha256(text.encode()).hexdigest())
 
     assert list(fingerprints(**doctor).differences(fingerprints(**worker).current())) == expected
+
+
+def test_another_virtual_host_in_a_secret_file_is_reported(tmp_path):
+    def fingerprints(url):
+        (tmp_path / "url").write_text(url)
+        settings, origins = load(None, environment={"ORDERWRIGHT_BROKER_URL_FILE": str(tmp_path / "url")})
+        return SettingFingerprints(settings, origins, lambda text: sha256(text.encode()).hexdigest())
+
+    worker = fingerprints("amqp://u:a@h/a")
+    assert list(fingerprints("amqp://u:b@h/a").differences(worker.current())) == []
+    assert list(fingerprints("amqp://u:b@h/b").differences(worker.current())) == ["broker_url"]
