@@ -9,15 +9,22 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.external_service_conformance import app
 from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
-COLUMNS = ["service", "provider", "name", "started_at"]
+COLUMNS = ["service", "provider", "name", "connection", "started_at"]
 
 
 @command(app, "list", data=True)
 def list_connections(cli: Cli) -> None:
-    """List each adapter, URL and key that workers have used, with the number of its provider. The latest is last."""
+    """List the providers that workers have used.
+
+    Each combination of adapter, URL and key is a connection. The connections of one account have the same provider
+    number. A service's last row is the connection to which a worker changed most recently.
+    """
     with cli.runtime() as runtime:
         stored = runtime.maintenance.provider_connections()
-    rows = [{column: getattr(row, column) for column in COLUMNS} for row in stored]
+    rows = [
+        dict(zip(COLUMNS, (row.service, row.provider, row.name, row.number, row.started_at), strict=True))
+        for row in stored
+    ]
     cli.rows(rows, COLUMNS, empty="no worker has run yet")
 
 

@@ -5,20 +5,22 @@ from collections.abc import Iterator
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.providers import CARRIER, PAYMENT, describe_service
-from orderwright.domain.process.providers.waiting import awaited_services, has_pending_refund, pending_keys
+from orderwright.domain.process.providers.waiting import awaited_services, has_pending_refund, pending_keys, references
 
 
 def provider_change_items(view: OrderView) -> Iterator[Item]:
     for service in awaited_services(view):
         key, change = view.process.providers.changes[service]
         subject = {PAYMENT: "payment", CARRIER: "label"}.get(service, "pick")
+        ids = view.payment.references() if service == PAYMENT else references(view, service)
+        named = f"{subject} ({', '.join(ids)})" if ids else subject
         yield Item(
             kind=Kind.PROVIDER_CHANGE,
             key=key,
             tag=f"{subject} at a former provider",
-            problem=f"The order's {subject} is at {change.former}, but the {describe_service(service)} is now "
+            problem=f"The order's {named} is at {change.former}, but the {describe_service(service)} is now "
             f"{change.current}",
-            action=f"The order continues if an administrator changes the setting back. {_way_out(view, service)}",
+            action=f"The order continues if an administrator changes back to the former provider. {_way_out(view, service)}",
             actions=(dismiss_action(view, key),),
         )
 
