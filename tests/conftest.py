@@ -38,9 +38,15 @@ pytest_plugins = [
 ]
 
 REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
+# Typer and Rich take their colors and width from these variables, and Typer reads some of them on import.
+TERMINAL_VARIABLES = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE", "TERMINAL_WIDTH", "COLUMNS")
 
 
+@pytest.hookimpl(trylast=True)  # after pytest has chosen the colors of its own report
 def pytest_configure() -> None:
+    for name in TERMINAL_VARIABLES:
+        os.environ.pop(name, None)
+    os.unsetenv("COLUMNS")  # readline exports it without updating os.environ
     choose()  # before other processes are started
     tune_gc()  # the collection of the tests creates many objects, but almost no garbage
 
