@@ -1,4 +1,4 @@
-# Each job calls .ci/run, which installs what its steps need.
+# The jobs `commit` and `nightly` call .ci/run, which installs what its steps need.
 name: CI
 
 on:
@@ -45,8 +45,8 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests run earlier releases
           persist-credentials: false
-      - name: Let root read the repository, which the runner's user owns
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Take ownership of the checkout, because Git refuses to read or clone another user's repository
+        run: chown -R "$(id -u):$(id -g)" "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.steps }}
       - if: failure()
         uses: actions/upload-artifact@v6
@@ -69,3 +69,31 @@ jobs:
       image: python:${{ matrix.python }}-bookworm
       options: --init --shm-size=8g --privileged # some faults need network namespaces and mounts
     steps: *steps
+
+  # This job passes actionlint, but it has not run.
+  containers:
+    name: image, Compose and testcontainers
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    env:
+      PYTHON: /usr/bin/python3 # the job runs on the host, to use its Docker engine
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: docker build -t orderwright .
+      - name: Run the commands in the manual's section "Docker Compose"
+        id: manual
+        run: bash -exc "$(sed -n '/^## Docker Compose$/,/^#/s/^\$ //p' docs/operations/containers.md)"
+      - name: Wait until the sample order is closed
+        timeout-minutes: 5
+        run: until docker compose run --rm -T cli orders list --stage closed --json | grep WEB-1001; do sleep 2; done
+      - run: docker compose run --rm -T migrate replay order_summary
+      - if: failure()
+        run: docker compose logs --tail 200
+      - run: docker compose down --volumes
+      - run: make venv-dev
+      - name: Test PostgreSQL and RabbitMQ through testcontainers
+        env:
+          ORDERWRIGHT_TEST_SERVERS: containers # pytest fails if it cannot use containers
+        run: .venv/bin/python -m pytest -n 0 tests/integration/kit/servers/test_servers.py -k "not etcd"

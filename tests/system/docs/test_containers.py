@@ -2,10 +2,13 @@
 
 import re
 import shlex
+from pathlib import Path
 
 import psycopg
+import yaml
 
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.docs.page import run_script
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting
 
@@ -59,3 +62,15 @@ def test_scaler_role_can_query_the_load(empty_database: str) -> None:
         connection.execute("SET ROLE scaler")
         assert connection.execute("SELECT orderwright_load()").fetchone() == (0,)
         connection.rollback()
+
+
+def test_the_workflow_takes_its_compose_commands_from_the_manual(tmp_path: Path) -> None:
+    """A shell function replaces Docker and prints its arguments."""
+    jobs = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text(encoding="utf-8"))["jobs"]
+    [script] = [step["run"] for step in jobs["containers"]["steps"] if step.get("id") == "manual"]
+    for name in ("docs", "deploy"):
+        (tmp_path / name).symlink_to(ROOT / name)
+    calls = run_script(f'docker() {{ echo "$@"; }}; export -f docker; {script}', tmp_path).stdout.splitlines()
+    assert (tmp_path / ".env").exists()
+    assert calls[0].startswith("compose up")
+    assert [call.partition(" cli ")[2].split() for call in calls[1:]] == documented_commands()

@@ -22,7 +22,7 @@ def test_an_unknown_step_is_refused_with_the_steps_that_the_workflow_runs() -> N
     result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert result.returncode == 2
     listed = {job: set(names.split()) for job, names in re.findall(r"(\w+) steps: (.*)", result.stderr)}
-    assert listed == {job: steps_of(job) for job in JOBS}
+    assert listed == {job: steps_of(job) for job in JOBS.keys() - {"containers"}}
 
 
 def test_every_step_is_a_make_target() -> None:
