@@ -1,5 +1,8 @@
 """Run the examples of the Python client guide."""
 
+import re
+from importlib.metadata import requires
+
 from tests.kit.docs.page import Page
 
 
@@ -19,3 +22,11 @@ def test_examples_run_as_one_program(database, tmp_path, monkeypatch, capsys):
         "applied",
         "placed OTHER",
     ]
+
+
+def test_the_guide_names_the_required_versions_of_kombu_and_redis():
+    text = Page("docs/how-to/python-client.md").text
+    [kombu] = re.findall(r"(?m)^kombu.*>=(\d+\.\d+)", "\n".join(requires("orderwright")))
+    [redis] = re.findall(r"(?m)^redis.*>=(\d+\.\d+)", "\n".join(requires("kombu")))
+    assert f"kombu {kombu} " in text
+    assert f"redis-py {redis} " in text
