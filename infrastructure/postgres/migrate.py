@@ -63,9 +63,13 @@ _INCOMPLETE_SCHEMA_ERRORS = (
     psycopg.errors.InvalidColumnReference,  # ON CONFLICT without its unique index
     psycopg.errors.DuplicateTable,  # the table exists, but the record of its migration does not
 )
+POOLER_SCHEMA_ADVICE = (
+    "With PgBouncer, give Orderwright its own role and set that role's search_path instead; see "
+    "docs/operations/postgres.md#choose-a-database."
+)
 OWN_SCHEMA_ADVICE = (
     "Orderwright needs its own database or schema. Set database_url to an empty database, or run "
-    "`CREATE SCHEMA orderwright` and add options=--search_path%3Dorderwright to the URL."
+    "`CREATE SCHEMA orderwright` and add options=--search_path%3Dorderwright to the URL. " + POOLER_SCHEMA_ADVICE
 )
 RELATIONS_QUERY = """
     SELECT c.relname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace

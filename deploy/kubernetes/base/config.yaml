@@ -11,6 +11,6 @@ data:
   # On the volume of orderwright-cli-0. In other pods the path is read-only, so an erasure cannot go unlogged.
   ORDERWRIGHT_ERASURE_LOG_FILE: /var/lib/orderwright-erasures/forgotten.jsonl
   ORDERWRIGHT_GATEWAY_URL: https://gateway.example
-  ORDERWRIGHT_COORDINATION_URL: etcd://etcd:2379
+  ORDERWRIGHT_COORDINATION_URL: etcd://etcd:2379 # for existing installations; ../overlays/without-etcd removes it
   ORDERWRIGHT_GRACE_S: "25"
   ORDERWRIGHT_LOG_FORMAT: json

@@ -16,5 +16,6 @@ spec:
         - {protocol: TCP, port: 5432} # PostgreSQL
         - {protocol: TCP, port: 6432} # pgbouncer
         - {protocol: TCP, port: 5671} # RabbitMQ over TLS
+        - {protocol: TCP, port: 5672} # RabbitMQ without TLS
         - {protocol: TCP, port: 2379} # etcd
         - {protocol: TCP, port: 443} # gateways, shops and outgoing webhooks

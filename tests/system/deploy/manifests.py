@@ -4,7 +4,7 @@ The emulation covers only what the manifests use: a patch for all Deployments, l
 A test compares it with the real Kustomize if `kubectl` is installed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +41,22 @@ def base() -> list[Document]:
     (labels,) = [entry["pairs"] for entry in settings["labels"]]
     loaded = [document for name in settings["resources"] for document in documents(BASE / name)]
     return [_labelled(_patched(document, patches), labels) for document in loaded]
+
+
+def overlay(directory: Path) -> list[Document]:
+    """Return the manifests with the patches of this overlay and of those that it extends."""
+    if directory == BASE:
+        return base()
+    settings = kustomization(directory)
+    (parent,) = settings["resources"]
+    patches = [document for patch in settings["patches"] for document in documents(directory / patch["path"])]
+    return [_patched(document, patches) for document in overlay((directory / parent).resolve())]
+
+
+def config_map(manifests: Iterable[Document]) -> dict[str, str]:
+    """Return the ConfigMap's variables, except for those that a patch removes with `null`."""
+    (data,) = [document["data"] for document in manifests if document["kind"] == "ConfigMap"]
+    return {name: value for name, value in data.items() if value is not None}
 
 
 def _patched(document: Document, patches: list[Document]) -> Document:

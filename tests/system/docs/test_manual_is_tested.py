@@ -84,8 +84,9 @@ TESTED = {
         "system/docs/test_etcd.py",
     ),
     "docs/operations/containers.md": (
-        7,
+        8,
         "system/docs/test_containers.py",
+        "system/deploy/test_kubernetes_installation.py",
         "system/deploy/test_compose_shop.py",
         "system/deploy/test_one_process_compose.py",
     ),
@@ -99,7 +100,7 @@ TESTED = {
     ),
     "docs/operations/personal-data.md": (7, "integration/application/privacy/test_manual.py"),
     "docs/operations/postgres.md": (
-        13,
+        14,
         "system/docs/test_postgres.py",
         "system/docs/test_how_to_guides.py",
         "system/postgres/test_backup_guide.py",

@@ -11,6 +11,8 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.binaries import find_binaries, inspect, system_directories
 from tests.kit.docs.page import Page, run, run_script
 from tests.kit.program import Program, order_file, order_line
+from tests.kit.servers.embedded_tcp import tcp_settings
+from tests.kit.servers.pgbouncer import PgBouncer
 from tests.kit.waiting import await_that
 
 PAGE = Page("docs/operations/postgres.md")
@@ -145,3 +147,40 @@ def test_logical_replication_moves_open_orders_to_a_newer_server(tmp_path, simul
             run(program, PAGE.span("orderwright doctor"))
             run(program, "replay --verify")
     assert simulator.rows("SELECT amount FROM captures") == [(500,)] * 5
+
+
+def test_a_shared_database_works_through_pgbouncer(tmp_path, tmp_path_factory, simulator, pgbouncer_program):
+    with (
+        EmbeddedPostgres(tmp_path / "postgres", durable=False, settings=tcp_settings()) as server,
+        ExitStack() as stack,
+    ):
+        execute(server.dsn, "CREATE DATABASE shop")
+        shop = server.dsn_for("shop")
+        execute(shop, "CREATE TABLE events (name text)")
+        [schema] = [block for block in PAGE.blocks("sql") if "CREATE SCHEMA" in block]
+        [roles] = [block for block in PAGE.blocks("sql") if "ow_writer" in block]
+        execute(shop, schema + roles)
+        execute(shop, schema.splitlines()[-1].replace("ROLE orderwright", "ROLE ow_run"))
+
+        def connect_as(role):
+            execute(shop, f"ALTER ROLE {role} PASSWORD 'test'")
+            direct = make_conninfo(shop, user=role, password="test")
+            pooler = PgBouncer(tmp_path_factory.mktemp("pgbouncer"), pgbouncer_program, direct, sessions=10)
+            pooler.start()
+            stack.callback(pooler.stop)
+            urls = {"DATABASE_URL": pooler.dsn_for(shop), "ORDERWRIGHT_DIRECT_URL": direct}
+            return Program(tmp_path, urls | {"ORDERWRIGHT_GATEWAY_URL": simulator.url})
+
+        owner = connect_as("orderwright")
+        run(owner, "migrate up")
+        run(owner, *PAGE.shell_blocks_under("Roles and privileges"))
+        restricted = connect_as("ow_run")
+        run(restricted, "stock receive MAIN TEA 1 --delivery D-1")
+        run(restricted, f"submit {order_file(tmp_path / 'orders.jsonl', 1).name}")
+        with owner.running("run", "--port", "0") as process:
+            await_closed(owner.environment["DATABASE_URL"], 1)
+            assert process.stop().code == 0
+        run(owner, "replay order_summary")
+        assert [order["stage"] for order in run(restricted, "orders list --json").json()] == ["closed"]
+        assert execute(shop, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == [("events",)]
+        assert execute(shop, "SELECT name FROM public.events") == []

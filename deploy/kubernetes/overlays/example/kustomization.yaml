@@ -1,4 +1,5 @@
-# Example overlay. Create the secrets below, then run: kubectl apply -k deploy/kubernetes/overlays/example
+# Example overlay. It needs your own etcd, unless you apply it through ../without-etcd. See docs/operations/containers.md.
+# First create the Secrets, each from a directory with one file per key:
 #
 #   kubectl create namespace orderwright
 #   for role in setup worker relay projector intake keeper; do
