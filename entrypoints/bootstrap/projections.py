@@ -16,11 +16,12 @@ from orderwright.application.projections.catalog import load_custom, require_tab
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres import projections
-from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.database import Database, translate_errors
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.comparison import TableDiff, diff
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
 from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume, RolledBack, rollback
+from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.projections.versions import drop, install
 from orderwright.infrastructure.postgres.refill import incomplete_models
 from orderwright.workers.projector.projector import Projector
@@ -137,3 +138,14 @@ class Projections:
     def _one(self, name: str) -> Projection:
         require_tables(name, RETIRED_NAMES)
         return self._select([name])[0]
+
+
+def damage_stock_levels(dsn: str) -> int:
+    """Write wrong quantities to the demo's stock table, and return the number of rows.
+
+    The statement skips the rows that the projector has locked, so that the two cannot deadlock.
+    """
+    statement = """UPDATE stock_levels_v1 SET on_hand = on_hand + 1000
+        WHERE (warehouse, sku) IN (SELECT warehouse, sku FROM stock_levels_v1 FOR UPDATE SKIP LOCKED)"""
+    with translate_errors(), connect_dedicated(dsn, application="orderwright demo") as connection:
+        return connection.execute(statement).rowcount

@@ -2,6 +2,8 @@
 
 import shlex
 import sys
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -46,11 +48,20 @@ def demo(  # noqa: PLR0913 - one argument per option
         Literal["simulator", "stripe"],
         typer.Option(help="payment gateway for the demo; `stripe` uses a local fake of the Stripe API"),
     ] = "simulator",
-    timeout: Annotated[float, typer.Option(help="maximum duration of the demo, in seconds", min=5)] = 120.0,
+    timeout: Annotated[
+        float | None,
+        typer.Option(
+            help="maximum duration in seconds; by default, the demo gives up only if no order makes progress", min=5
+        ),
+    ] = None,
 ) -> int:
     """Process the 830 Northwind sample orders, with simulated declines, holds, network faults, shortages and returns.
 
-    Exits with code 0 only if every order finishes, and the payments and the sales report match the gateway's ledger.
+    The demo also publishes orders with kombu, kills a worker, takes the carrier down, retries a dead letter and rebuilds
+    a damaged read model. With --orders, it does none of these.
+
+    Exits with code 0 only if every order finishes, every recovery happens, and the payments and the sales report match
+    the gateway's ledger.
     """
     if (given := [name for name in UNSUPPORTED_FLAGS if name in cli.flags]) or cli.config:
         raise Usage(
@@ -111,38 +122,49 @@ def _read_orders(cli: Cli, path: Path, options: order_file_options.OrderFileOpti
 
 
 def _print_summary(summary: "Summary") -> None:
-    rows = [("ORDER", "PAYMENT", "FULFILLMENT", "ORDERS")]
-    rows += [(*statuses, str(count)) for statuses, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
-    for order, payment, fulfillment, count in rows:
-        print(f"{order:21}{payment:19}{fulfillment:14}{count:>7}")
-    if any(summary.ours.values()):  # imported orders were paid in the shop
-        print(f"\n{'MONEY':21}{'event store':>18}{'gateway':>18}")
-    for kind, sums in summary.ours.items():
-        for currency, amount in sums.items():
-            external = summary.theirs.get(kind, {}).get(currency, 0)
-            recorded_total, gateway_total = major_units(amount, currency), major_units(external, currency)
-            comparison = "equal" if amount == external else "DIFFERENT"
-            print(f"{kind + ' ' + currency:21}{recorded_total:>18,}{gateway_total:>18,}  {comparison}")
-    sales = summary.sales
-    print(f"\n{'SALES':21}{'sales report':>18}{'gateway+elsewhere':>18}{'balances':>18}")
-    for currency in sales.report:
-        totals = [major_units(source[currency], currency) for source in (sales.report, sales.payments, sales.balances)]
-        columns = "".join(f"{total:>18,}" for total in totals)
-        print(f"{'net ' + currency:21}{columns}  {'equal' if len(set(totals)) == 1 else 'DIFFERENT'}")
-    stock = summary.stock
-    print(
-        f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand"
-        f" + {stock['shipped']:,} shipped + {stock['missed']:,} missing"
-    )
-    print("payments  " + ", ".join(f"{count} {label}" for label, count in sales.orders.items()))
-    print("parcels   " + ", ".join(f"{count} {label}" for label, count in summary.parcels.items()))
-    print("actions   " + ", ".join(f"{count} {label}" for label, count in summary.people.items()))
-    print(f"faults    {sum(summary.faults.values())} injected (lost responses, errors), all recovered")
-    print(f"events    {summary.events:,}")
-    print(
-        f"speed     {summary.ended} orders in {summary.seconds:.1f} s, {summary.ended / summary.seconds:.0f} per second"
-        " (includes injected faults and waits; not a benchmark)"
-    )
+    from orderwright.entrypoints.demo.techniques import labelled
+
+    if summary.problems():  # in an unfinished run, orders and charges may only be waiting to be stored
+        print(
+            f"\nFAILED: {summary.orders - summary.ended} orders unfinished, "
+            f"{summary.duplicate_charges} of {summary.charges} charges not in the event log"
+        )
+    else:
+        print(
+            f"\nPASSED: {summary.missing_orders} of {summary.orders} orders lost, "
+            f"{summary.duplicate_charges} of {summary.charges} charges duplicated"
+        )
+    for name, result in summary.techniques.items():
+        print(labelled(name, result.text if result.passed else f"FAILED: {result.text}"))
+    if summary.techniques:
+        print(labelled("consensus", "needs etcd; try it in docs/failure-tutorial.md"))
+    print()
+    for name, text in _totals(summary):
+        print(labelled(name, text))
+    sys.stdout.flush()  # in a pipe, the summary must precede the next steps on standard error
+
+
+def _totals(summary: "Summary") -> Iterator[tuple[str, str]]:
+    outcomes = Counter[str]()
+    for (outcome, _, _), count in summary.axes.items():
+        outcomes[outcome.replace("_", " ")] += count
+    yield "orders", ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common()) or "none"
+    exchanged = summary.people["exchanged"]
+    reshipped = summary.people["reshipped"]
+    if exchanged or reshipped:
+        submitted = summary.orders - exchanged - reshipped
+        yield "", f"= {submitted} submitted + replacements for {exchanged} exchanged and {reshipped} reshipped"
+    for kind in ("captured", "refunded"):
+        for currency, amount in summary.ours[kind].items():
+            at_gateway = major_units(summary.theirs[kind].get(currency, 0), currency)
+            yield kind, f"{currency} {major_units(amount, currency):,} in the event log, {at_gateway:,} at the gateway"
+    for currency, amount in summary.sales.report.items():
+        paid = major_units(summary.sales.payments[currency], currency)
+        yield "net sales", f"{currency} {major_units(amount, currency):,} reported, {paid:,} paid by any method"
+    units = " + ".join(f"{summary.stock[name]:,} {name}" for name in ("shipped", "on hand"))
+    yield "stock", f"{summary.stock['received']:,} units = {units} + {summary.stock['missed']:,} missing"
+    faults = sum(summary.faults.values())
+    yield "time", f"{summary.ended} orders in {summary.seconds:.1f} s, with {faults} injected errors and lost responses"
 
 
 def _next_steps(directory: Path, example_id: str) -> str:
@@ -150,13 +172,8 @@ def _next_steps(directory: Path, example_id: str) -> str:
     prerequisite = "" if has_web_extra() else " (after pip install 'orderwright[web]')"
     data_dir_option = f"--data-dir {shlex.quote(str(directory))}"
     return (
-        "\nExplore the results (the database starts automatically):\n"
+        f"\nExplore an order, or open the dashboard{prerequisite}:\n"
         f"  {executable} orders show {shlex.quote(example_id)} {data_dir_option}\n"
-        f"  {executable} orders list --status cancelled {data_dir_option}\n"
-        f"  {executable} returns list {data_dir_option}\n"
-        f"  {executable} report sales --output csv {data_dir_option}\n"
-        f"  {executable} stock show {data_dir_option}\n"
-        f"  {executable} doctor {data_dir_option}\n"
-        f"\nTo open the dashboard, run this{prerequisite} and follow the link that it prints:\n"
-        f"  ORDERWRIGHT_SHOW_PERSONAL_DATA=true {executable} web --serve dashboard --port 0 {data_dir_option}"
+        f"  ORDERWRIGHT_SHOW_PERSONAL_DATA=true {executable} web \\\n"
+        f"    --serve dashboard --port 0 {data_dir_option}"
     )

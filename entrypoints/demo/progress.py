@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Self
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-REPORT_INTERVAL_S = 2.0
+REPORT_INTERVAL_S = 5.0
 BAR_WIDTH = 30
 
 
@@ -26,10 +26,8 @@ class ProgressSnapshot:
 
     def line(self) -> str:
         """Format the snapshot as one line."""
-        stages = ", ".join(f"{count} {stage}" for stage, count in self.stages.items() if count) or "nothing yet"
-        rate = self.ended / max(self.seconds, 0.001)
-        money = f"USD {self.captured / 100:,.2f} captured  " if self.captured else ""
-        return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} finished ({rate:.0f}/s)  {money}{stages}"
+        waiting = "".join(f", {self.stages[name]} {name}" for name in ("held", "backordered") if self.stages.get(name))
+        return f"{f'{self.seconds:.0f} s':13}{self.ended}/{self.orders} orders finished{waiting}"
 
 
 class Display:

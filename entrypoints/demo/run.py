@@ -5,37 +5,38 @@ With `--orders`, the demo processes the user's own orders, with generated stock 
 
 import json
 import os
+import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
 
 import orjson
 
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.application.intake.submit_report import SubmitReport
+from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound
 from orderwright.application.projections.order_stages import FINAL_STAGES
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.commands import MarkCollected
-from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Unavailable
+from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, order_intake
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.sales_check import check_sales
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
+from orderwright.entrypoints.demo.simulator_client import SimulatorClient
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
+from orderwright.entrypoints.demo.techniques import TECHNIQUES, Installation, labelled
 from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
 
 POLL_INTERVAL_S = 0.25
-START_TIMEOUT_S = 60.0
-SECOND_DELIVERY_AFTER_S = 4.0
-TIMEOUT_S = 10.0
+STALL_TIMEOUT_S = 120.0
 MAX_ORDERS = 2_000
 
 WaitForStop = Callable[[float], bool]
@@ -46,13 +47,14 @@ WaitForStop = Callable[[float], bool]
 class Options:
     """Demo options. `rate` is in orders per second. The run stops after `timeout_s`, even if orders are open.
 
+    Without `timeout_s`, it gives up only when no order has changed its stage for `STALL_TIMEOUT_S`.
     `orders` are the user's own orders, for `OrderFileDemo`.
     """
 
     workers: int = 3
     seed: int = 20
     rate: float = 200.0
-    timeout_s: float = 120.0
+    timeout_s: float | None = None
     stripe: bool = False
     orders: Sequence[Mapping[str, Any]] = ()
 
@@ -65,6 +67,7 @@ class DemoRun:
     """One run of the demo. Call `execute`, then `close`."""
 
     behaviour = scenario.BEHAVIOUR
+    techniques = TECHNIQUES
 
     def __init__(self, directory: Path, options: Options, display: Display, wait_for_stop: WaitForStop) -> None:
         self._directory = directory
@@ -75,6 +78,7 @@ class DemoRun:
         self._checkout = self._resources.enter_context(Checkout()) if options.stripe else None
         self._orders = self._load_orders()
         self._failure: str | None = None
+        self._has_backorders = threading.Event()
 
     def close(self) -> None:
         """Stop all processes, and the database last."""
@@ -97,6 +101,16 @@ class DemoRun:
         started_at = time.monotonic()
         users = SimulatedUsers(runtime)
         self._stock_warehouses(users)
+        installation = Installation(
+            runtime=runtime,
+            simulator=self._simulator,
+            supervisor=self._supervisor,
+            orders=self._orders,
+            echo=self._display.echo,
+        )
+        self._techniques = [create(installation) for create in self.techniques]
+        for technique in self._techniques:
+            technique.prepare()
         self._shop_thread = OwnThread(target=self._run_shop, args=(runtime, users), name="shop", daemon=True)
         self._shop_thread.start()
         self._run_until_finished(runtime, users, started_at)
@@ -130,13 +144,14 @@ class DemoRun:
         self._supervisor.start(Child(name="simulator", arguments=[*arguments, "--behaviour", self.behaviour], stage=1))
         self._display.echo("starting PostgreSQL, the simulator and the workers ...")
         runtime.maintenance.require_schema()
-        deadline = time.monotonic() + START_TIMEOUT_S
+        deadline = time.monotonic() + STALL_TIMEOUT_S
         while not port_file.exists():
             self._pause(0.05)
             if time.monotonic() > deadline:
                 raise Unavailable(f"the simulator did not start; see {self._directory / 'logs'}")
-        self.url = f"http://127.0.0.1:{port_file.read_text().strip()}"
-        self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
+        url = f"http://127.0.0.1:{port_file.read_text().strip()}"
+        self._simulator = SimulatorClient(url)
+        self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": url, "ORDERWRIGHT_WAREHOUSE_SERVICE": url}
         if self._checkout:
             self._supervisor.environment |= self._checkout.settings()
         for child in children(["run", "--without", "web"], workers=self._options.workers):
@@ -144,67 +159,113 @@ class DemoRun:
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
+            self._publish(runtime)
             self._submit_and_change(runtime, users)
-            if not self._wait_for_stop(SECOND_DELIVERY_AFTER_S):
-                waiting = runtime.queries.orders.counts()["backordered"]
-                units = users.deliver(scenario.second_delivery(self._orders), 2)
-                self._display.echo(f"restocked {units:,} units; {waiting} orders were backordered")
+            while not self._has_backorders.is_set():
+                self._pause(POLL_INTERVAL_S)
+            units = users.deliver(scenario.second_delivery(self._orders), 2)
+            self._display.echo(labelled("stock", f"some products sold out; received {units:,} more units"))
+        except Interrupted:
+            return
         except OrderwrightError as error:
             self._failure = f"the simulated shop failed: {error}"
 
+    def _publish(self, runtime: Runtime) -> None:
+        """Publish the first orders with kombu, to the queue in the demo's database."""
+        pending = self._orders[: scenario.BROKER_ORDERS]
+        with runtime.messaging.broker_with_queues().publisher() as publisher:
+            while pending:
+                with suppress(Transient):  # the intake ignores a repeated order
+                    publisher.publish([Outbound(queue=INTAKE_QUEUE, body=orjson.dumps(pending[0]))])
+                    del pending[0]
+                self._pause(1 / self._options.rate)
+
     def _submit_and_change(self, runtime: Runtime, users: SimulatedUsers) -> None:
-        """Submit all orders, and cancel or edit a few immediately on behalf of their customers."""
+        """Submit the other orders, and cancel or edit a few immediately on behalf of their customers."""
         to_cancel = [order["order_id"] for index, order in enumerate(self._orders) if scenario.customer_cancels(index)]
         cancelled: set[str] = set()
 
         def cancel_submitted(report: SubmitReport) -> None:
-            read = report.read
+            read = scenario.BROKER_ORDERS + report.read
             due = [order_id for order_id in to_cancel[: read // scenario.CANCEL_EVERY] if order_id not in cancelled]
             cancelled.update(due)
             users.cancel_orders(due)
             users.edit_orders(self._orders[:read])
 
-        self._submit(runtime, on_progress=cancel_submitted)
+        self._submit(runtime, self._orders[scenario.BROKER_ORDERS :], on_progress=cancel_submitted)
 
-    def _submit(self, runtime: Runtime, on_progress: Callable[[SubmitReport], None] | None = None) -> None:
+    def _submit(
+        self,
+        runtime: Runtime,
+        orders: Sequence[Mapping[str, Any]],
+        on_progress: Callable[[SubmitReport], None] | None = None,
+    ) -> None:
         settings = SubmitSettings(rate=self._options.rate, batch=50)
         intake = order_intake.intake(runtime, "demo")
-        report = submit_lines(map(orjson.dumps, self._orders), intake, settings, on_progress=on_progress)
-        if report.accepted != len(self._orders):
-            self._failure = f"only {report.accepted} of {len(self._orders)} orders were accepted"
+        report = submit_lines(map(orjson.dumps, orders), intake, settings, on_progress=on_progress)
+        if report.accepted != len(orders):
+            self._failure = f"only {report.accepted} of {len(orders)} orders were accepted"
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
         """Simulate user actions until all orders have finished, refunds are paid and the pipeline is idle."""
-        deadline, after_sales_done = started_at + self._options.timeout_s, False
-        while time.monotonic() < deadline and self._failure is None:
-            self._pause(POLL_INTERVAL_S)
-            with suppress(StoreUnavailable):
-                captured = sum(total.captured for total in runtime.queries.orders.totals())
-                snapshot = self._snapshot(runtime, users, started_at, captured)
-                self._display.update(snapshot)
+        after_sales_done = False
+        for snapshot in self._poll(runtime, users, started_at):
+            if snapshot.stages.get("backordered"):
+                self._has_backorders.set()
+            with suppress(Transient):
+                self._advance_techniques(runtime)
                 users.review_holds()
                 if self._shop_thread.is_alive():
                     continue
                 users.restock_backorders()
-                if snapshot.ended == snapshot.orders and _is_idle(runtime):
-                    if after_sales_done:
-                        return
+                if snapshot.ended != snapshot.orders or not _is_idle(runtime):
+                    continue
+                if not after_sales_done:
                     users.handle_after_sales(order["order_id"] for order in self._orders)
                     users.repay(order["order_id"] for order in self._orders if "settled" in order)
                     after_sales_done = True
+                    added = f"exchanges and damaged parcels add {users.replacement_orders()} replacement orders"
+                    self._display.echo(labelled("returns", added))
+                elif all(technique.is_finished for technique in self._techniques):
+                    return
+
+    def _advance_techniques(self, runtime: Runtime) -> None:
+        if unfinished := [technique for technique in self._techniques if not technique.is_finished]:
+            jobs = runtime.queries.jobs.find()
+            for technique in unfinished:
+                technique.advance(jobs)
+
+    def _poll(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> Iterator[ProgressSnapshot]:
+        """Show and yield the progress until the shop fails, `timeout_s` passes or, without it, the orders stall."""
+        timeout_s = self._options.timeout_s
+        deadline = started_at + timeout_s if timeout_s else time.monotonic() + STALL_TIMEOUT_S
+        stages: Mapping[str, int] = {}
+        while self._failure is None:
+            self._pause(POLL_INTERVAL_S)
+            with suppress(StoreUnavailable):
+                snapshot = self._snapshot(runtime, users, started_at)
+                self._display.update(snapshot)
+                yield snapshot
+                if timeout_s is None and snapshot.stages != stages:
+                    stages = snapshot.stages
+                    deadline = time.monotonic() + STALL_TIMEOUT_S
+            if time.monotonic() >= deadline:
+                cause = "--timeout has passed" if timeout_s else f"no order made progress for {STALL_TIMEOUT_S:.0f} s"
+                self._display.echo(f"giving up, because {cause}; see {self._directory / 'logs'}")
+                return
 
     def _pause(self, duration_s: float) -> None:
         if self._wait_for_stop(duration_s):
             raise Interrupted("the demo was stopped")
 
-    def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float, captured: int) -> ProgressSnapshot:
+    def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> ProgressSnapshot:
         stages = runtime.queries.orders.counts()
         return ProgressSnapshot(
             seconds=time.monotonic() - started_at,
             orders=len(self._orders) + users.replacement_orders(),
             ended=sum(stages.get(stage, 0) for stage in FINAL_STAGES),
             stages=stages,
-            captured=captured,
+            captured=0 if self._options.orders else sum(total.captured for total in runtime.queries.orders.totals()),
             processes=len(self._supervisor.pids()) + 1,
         )
 
@@ -215,14 +276,17 @@ class DemoRun:
         status_counts = Counter[tuple[str, str, str]]()
         for total in totals:  # each currency has its own totals
             status_counts[total.outcome or "open", total.payment, total.fulfillment] += total.orders
-        ledger = _ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
+        ledger = self._simulator.totals() | (self._checkout.sums() if self._checkout else {})
+        charges = (self._checkout or self._simulator).charges()
+        placed_ids = summary.placed_orders(runtime.queries.event_log)
+        placed = [order for order in self._orders if encode_id(order["order_id"]) in placed_ids]
         return summary.Summary(
             orders=len(self._orders) + users.replacement_orders(),
             ended=sum(total.orders for total in totals if total.outcome),
             axes=status_counts,
             ours=summary.payment_totals(runtime.queries.event_log),
             theirs={kind: ledger[kind] for kind in ("authorized", "captured", "voided", "refunded")},
-            sales=check_sales(runtime.queries.event_log, self._orders, ledger, users.repaid),
+            sales=check_sales(runtime.queries.event_log, placed, ledger, users.repaid),
             stock=summary.stock(runtime.queries.event_log),
             parcels=summary.parcel_totals(runtime.queries.event_log),
             people=users.action_counts | users.applied_edits(),
@@ -230,6 +294,10 @@ class DemoRun:
             events=runtime.queries.event_count(),
             restarts=self._supervisor.restarts,
             seconds=seconds,
+            missing_orders=len(self._orders) - len(placed),
+            charges=len(charges),
+            duplicate_charges=summary.duplicate_charges(runtime.queries.event_log, charges),
+            techniques={technique.name: technique.result for technique in self._techniques},
         )
 
 
@@ -237,6 +305,7 @@ class OrderFileDemo(DemoRun):
     """A demo of the user's orders. Fake services drop responses, but no order is declined, cancelled or refunded."""
 
     behaviour = json.dumps({k: v for k, v in json.loads(scenario.BEHAVIOUR).items() if not k.endswith("_share")})
+    techniques = ()
 
     def _load_orders(self) -> list[dict[str, Any]]:
         return list({order["order_id"]: _for_simulator(order) for order in self._options.orders}.values())
@@ -253,16 +322,13 @@ class OrderFileDemo(DemoRun):
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
-            self._submit(runtime)
+            self._submit(runtime, self._orders)
         except OrderwrightError as error:
             self._failure = f"the orders could not be submitted: {error}"
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
-        while time.monotonic() - started_at < self._options.timeout_s and self._failure is None:
-            self._pause(POLL_INTERVAL_S)
+        for snapshot in self._poll(runtime, users, started_at):
             with suppress(StoreUnavailable):
-                snapshot = self._snapshot(runtime, users, started_at, captured=0)
-                self._display.update(snapshot)
                 users.review_holds()
                 _collect_pickups(runtime)
                 if snapshot.ended == snapshot.orders and _is_idle(runtime):
@@ -275,16 +341,6 @@ def _is_idle(runtime: Runtime) -> bool:
     return not (jobs.due + jobs.later + jobs.running) and all(
         not projection.lag_events for projection in runtime.queries.projection_status()
     )
-
-
-def _ledger_summary(url: str) -> dict[str, Any]:
-    """Return the totals and counts of all operations that the simulator performed."""
-    try:
-        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as response:  # noqa: S310 - our own http:// address
-            summary: dict[str, Any] = json.load(response)
-            return summary
-    except OSError as error:
-        raise Unavailable(f"cannot reach the simulator: {error}") from None
 
 
 def _environment(directory: Path) -> dict[str, str]:

@@ -18,6 +18,10 @@ WAREHOUSES: Mapping[str, tuple[str, ...]] = {ROTTERDAM: EUROPE, SEATTLE: AMERICA
 BUNDLES: Mapping[str, Mapping[str, int]] = {"NW-19": {"BISCUIT-TIN": 1, "BISCUIT-PACK": 2}}
 """The demo sells one Northwind product as a bundle. Its components are not part of the Northwind data."""
 
+BROKER_ORDERS = 30
+"""The first orders go through the broker. Nobody edits or cancels them, because they may still be in its queue."""
+FAILING_ORDER = BROKER_ORDERS
+"""The index of the order whose risk check becomes a dead letter."""
 FIRST_SHARE = 0.7
 SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
@@ -38,6 +42,12 @@ SETTINGS: Mapping[str, Any] = {
     "backoff_s": 0.2,
     "backoff_cap_s": 2.0,
     "attempts": 20,
+    "retries": "risk:attempts=8,backoff_cap_s=0.2;payment:backoff_cap_s=2",
+    "retry_share": 1.0,
+    "breaker_open_s": 0.5,
+    "breaker_open_cap_s": 2.0,
+    "breaker_release_floor": 500.0,
+    "visibility_timeout_s": 10,
     "sweep_s": 1.0,
     "grace_s": 10.0,
     "one_capture": True,

@@ -129,8 +129,9 @@ class SimulatedUsers:
         match scenario.hold_action(order_id, hold):
             case "release":
                 command = ReleaseOrder(decode_id(order_id), reason=HoldReason(hold), note="reviewed")
-                result = self._handler.execute(command, key=key, actor="clerk")
-                self.action_counts["released"] += result.applied
+                with suppress(CommandRefused):  # the order list can lag behind an expired hold
+                    result = self._handler.execute(command, key=key, actor="clerk")
+                    self.action_counts["released"] += result.applied
             case "cancel":
                 self._cancel(
                     CancelOrder(decode_id(order_id), reason=CancelReason.STAFF, note="failed review"), "clerk", key

@@ -61,6 +61,10 @@ class Checkout:
             kind: {currency: amount for currency, amount in totals.items() if amount} for kind, totals in sums.items()
         }
 
+    def charges(self) -> list[str]:
+        """Return the ID of each payment that collected money."""
+        return [intent["id"] for intent in self._server.handler.all("payment_intent") if intent["amount_received"]]
+
     def _post(self, path: str, fields: Mapping[str, str]) -> dict[str, Any]:
         headers = {"authorization": f"Bearer {SECRET_KEY}"}
         request = Request(method="POST", path=f"/v1/{path}", form=urlencode(fields), headers=headers)

@@ -1,7 +1,7 @@
 """Compute the demo's totals from events, and check that they match the payment gateway's ledger exactly."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -10,8 +10,10 @@ from orderwright.application.ports.store import EventReader
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
+from orderwright.domain.order import OrderPlaced
 from orderwright.domain.streams import require_order_id
 from orderwright.entrypoints.demo.sales_check import SalesCheck
+from orderwright.entrypoints.demo.techniques import Result
 
 Totals = Mapping[str, int]
 
@@ -21,7 +23,8 @@ class Summary:
     """The result of a demo run.
 
     `axes` counts orders by (order, payment, fulfillment) status. `ours` (from events) and `theirs` (from the gateway)
-    hold payment totals by operation and currency, in minor units.
+    hold payment totals by operation and currency, in minor units. `missing_orders` are not in the event log.
+    `duplicate_charges` are those of the gateway's `charges` beyond the ones that the events record.
     """
 
     orders: int
@@ -37,10 +40,19 @@ class Summary:
     events: int
     restarts: int
     seconds: float
+    missing_orders: int
+    charges: int
+    duplicate_charges: int
+    techniques: Mapping[str, Result]
 
     def problems(self) -> list[str]:
         """Return a message for each failed consistency check."""
         problems = [] if self.ended == self.orders else [f"{self.orders - self.ended} orders did not finish"]
+        if self.missing_orders:
+            problems.append(f"{self.missing_orders} orders are not in the event log")
+        if self.duplicate_charges:
+            problems.append(f"{self.duplicate_charges} charges at the gateway are not in the event log")
+        problems += [f"{name}: {result.text}" for name, result in self.techniques.items() if not result.passed]
         for kind, sums in self.ours.items():
             if dict(sums) != dict(self.theirs.get(kind, {})):
                 problems.append(f"{kind}: recorded {dict(sums)}, at the gateway {dict(self.theirs.get(kind, {}))}")
@@ -72,8 +84,34 @@ class Summary:
             "sales": asdict(self.sales),
             "people": self.people,
             "faults": self.faults,
+            "missing_orders": self.missing_orders,
+            "charges": self.charges,
+            "duplicate_charges": self.duplicate_charges,
+            "techniques": {
+                name: {"passed": result.passed, **result.figures} for name, result in self.techniques.items()
+            },
             "problems": self.problems(),
         }
+
+
+def placed_orders(store: EventReader) -> set[str]:
+    """Return the encoded ID of each order in the event log."""
+    events = LogReader(store).events("order")
+    return {require_order_id(recorded.stream) for recorded in events if isinstance(recorded.event, OrderPlaced)}
+
+
+def duplicate_charges(store: EventReader, charges: Sequence[str]) -> int:
+    """Count the gateway's charges that no event refers to. A call that was executed twice leaves such a charge."""
+    references = set()
+    for recorded in LogReader(store).events("payment"):
+        match recorded.event:
+            case payments.Authorized(reference=reference) | payments.Captured(reference=reference):
+                references.add(reference)
+            case payments.CapturedExternally(payment=reference):
+                references.add(reference)
+            case _:
+                pass
+    return len(charges) - len(references.intersection(charges))
 
 
 def payment_totals(store: EventReader) -> dict[str, Totals]:

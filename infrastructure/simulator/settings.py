@@ -111,6 +111,7 @@ class Behavior(StrictModel):
     - `sample_labels`: return a printable label. The ledger then stores it, including the address.
     - `label_bytes`: return a label file of this size instead, for load tests. It is incompressible and not printable.
     - `drop_offs`: tracking a parcel counts as its handover, even if none was reported.
+    - `faults_of_key`: the faults of the requests with an idempotency key, instead of `faults_of` and `faults`.
     """
 
     review_share: Probability = 0.0
@@ -148,10 +149,11 @@ class Behavior(StrictModel):
     latency_of: dict[Operation, Latency] = {}
     faults: Faults = _NO_FAULTS
     faults_of: dict[Operation, Faults] = {}
+    faults_of_key: dict[str, Faults] = {}
     capacity_of: dict[Service, Capacity] = {}
 
     def fault(self, seed: int, operation: Operation, subject: str, attempt: int) -> Fault | None:
-        faults = self.faults_of.get(operation, self.faults)
+        faults = self.faults_of_key.get(subject) or self.faults_of.get(operation, self.faults)
         if faults is _NO_FAULTS:
             return None
         return faults.pick(random_fraction(seed, "fault", operation, subject, attempt))

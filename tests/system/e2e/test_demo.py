@@ -37,6 +37,7 @@ def test_all_orders_close_and_totals_match(finished_demo: tuple[Program, dict[st
     assert report["people"]["released"]  # type: ignore[index]
     assert all(report["people"][name] for name in EDITS)  # type: ignore[index]
     assert report["faults"]
+    assert [result["passed"] for result in report["techniques"].values()] == [True] * 5  # type: ignore[attr-defined]
     assert {"prepaid", "paid elsewhere", "partly paid elsewhere", "authorized"} <= set(report["sales"]["orders"])  # type: ignore[index]
 
 
@@ -84,4 +85,5 @@ def test_demo_processes_a_shop_export(standalone: Program, tmp_path: Path) -> No
     result = standalone.call("demo", "--orders", str(export), "--workers", "1", "--json", "--data-dir", "d")
     assert result.code == 0, result.err
     assert (result.json()["ended"], result.json()["stock"]["shipped"]) == (3, 12)
+    assert (result.json()["techniques"], result.json()["restarts"]) == ({}, 0)
     assert sum(row["orders"] for row in result.json()["axes"]) == 3
