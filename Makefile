@@ -34,16 +34,16 @@ demo: venv-run ## process all sample orders and show the result (ARGS goes to th
 ##@ Test and check
 
 .PHONY: test-unit
-test-unit: venv-dev ## run tests/unit, which needs no database
-	@$(PYTEST) -m "not night" -o testpaths="tests/unit" $(ARGS) $(OR_NONE)
+test-unit: venv-test ## run the quick tests in tests/unit, which need no database
+	@$(PYTEST) -m "not slow and not night" -o testpaths="tests/unit" $(ARGS) $(OR_NONE)
 
 .PHONY: test
-test: venv-dev ## run tests/unit and tests/features (ARGS goes to pytest; SEED=7 or SEED=random)
-	@$(PYTEST) -m "not night" -o testpaths="tests/unit tests/features" $(ARGS) $(OR_NONE)
+test: venv-test ## run the quick tests in tests/unit and tests/features (ARGS goes to pytest; SEED=7 or SEED=random)
+	@$(PYTEST) -m "not slow and not night" -o testpaths="tests/unit tests/features" $(ARGS) $(OR_NONE)
 
 .PHONY: test-slow
-test-slow: venv-dev ## run tests/integration, tests/system and tests/faults
-	@$(PYTEST) -m "not night" -o testpaths="tests/integration tests/system tests/faults" $(ARGS) $(OR_NONE)
+test-slow: venv-dev ## run tests/integration, tests/system, tests/faults and the tests marked `slow`
+	@$(PYTEST) -m "slow and not night" $(ARGS) $(OR_NONE)
 
 .PHONY: test-night
 test-night: venv-dev ## run the tests marked `night`: more seeds, tests of the tests, and clusters under faults
@@ -161,6 +161,6 @@ clean: ## remove .venv, caches and builds (never data)
 	@rm -rf .venv build dist .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-.PHONY: venv-run venv-dev
-venv-run venv-dev: venv-%:
+.PHONY: venv-run venv-test venv-dev
+venv-run venv-test venv-dev: venv-%:
 	@bash tools/venv.sh $* # some ZIP tools drop the permission to execute

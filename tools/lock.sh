@@ -17,3 +17,4 @@ lock run pyproject.toml --group build
 lock image pyproject.toml --group build --extra otel --extra web -c requirements/run.lock
 lock embedded pyproject.toml --group build --extra embedded -c requirements/image.lock
 lock dev pyproject.toml --group build --group dev -c requirements/image.lock -c requirements/embedded.lock
+lock test --group test -c requirements/dev.lock

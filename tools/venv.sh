@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Creates or updates .venv from the lock files, for `run` (runtime dependencies) or `dev` (plus test and lint tools).
+# Creates or updates .venv from the lock files, for `run` (runtime dependencies), `test` (plus what `make test` needs) or
+# `dev` (plus all other development tools).
 # Does nothing unless pyproject.toml, a lock file or the import hook for former names has changed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,7 +8,9 @@ goal=${1:-run}
 venv=.venv
 stamp=$venv/.made-for-$goal
 
-fail() { printf 'orderwright: %s\n' "$1" >&2; exit 1; }
+say() { printf 'orderwright: %s\n' "$1" >&2; }
+
+fail() { say "$1"; exit 1; }
 
 checksum() { cat pyproject.toml requirements/*.lock src/*former_names.* | cksum; }
 
@@ -29,6 +32,7 @@ make_venv() {
     local python
     if "$venv/bin/python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then return; fi
     python=$(find_python)
+    say "creating $venv with $("$python" --version)"
     rm -rf "$venv"
     if command -v uv >/dev/null; then
         uv venv --quiet --python "$("$python" -c 'import sys; print(sys.executable)')" "$venv"
@@ -39,11 +43,29 @@ make_venv() {
     rm -f "${TMPDIR:-/tmp}/orderwright-venv.$$"
 }
 
+# Reduces pip's output to the name of each package as pip fetches it, in lines of at most 80 columns.
+show_progress() {
+    local action name rest width=0
+    while read -r action name rest; do
+        case $action in
+            Collecting) name=${name%%==*} ;;
+            Installing) [ "$width" -gt 0 ] || continue; name="(unpacking)" ;;
+            *) continue ;;
+        esac
+        if [ $((width + 1 + ${#name})) -gt 80 ]; then echo; width=0; fi
+        printf ' %s' "$name"
+        width=$((width + 1 + ${#name}))
+    done
+    if [ "$width" -gt 0 ]; then echo; fi
+}
+
+# Neither installer compiles bytecode. Python compiles a module on its first import, and most are never imported.
 install() {
     if command -v uv >/dev/null; then
-        uv pip install --quiet --python "$venv/bin/python" "$@"
+        uv pip install --python "$venv/bin/python" "$@"
     else
-        "$venv/bin/python" -m pip install -qq --disable-pip-version-check --no-input "$@"
+        "$venv/bin/python" -m pip install --no-compile --disable-pip-version-check --no-input "$@" \
+            2> >(grep --line-buffered -v '^WARNING:' >&2) | show_progress >&2
     fi || fail "the packages could not be installed (see above); with no network there must at least be a local package cache."
 }
 
@@ -73,19 +95,24 @@ PYTHON
 }
 
 is_current && exit 0
-make_venv
-echo "orderwright: installing into $venv ($goal)" >&2
 locks=(-r requirements/image.lock) # run.lock plus the extras, so that the dashboard works after `make demo`
-[ "$goal" = dev ] && locks+=(-r requirements/dev.lock)
+case $goal in
+    run) packages="the runtime packages" satisfied="run" ;;
+    test) packages="the runtime and test packages" satisfied="run test" ;;
+    dev) packages="all development packages" satisfied="run test dev" ;;
+    *) fail "the goal '$goal' is unknown; use run, test or dev." ;;
+esac
+[ "$goal" = run ] || locks+=(-r "requirements/$goal.lock")
+make_venv
 if conda_forge_has_postgres; then
     locks+=(-r requirements/embedded.lock)
 else
-    echo "orderwright: no PostgreSQL to fetch for this platform; set DATABASE_URL, or install PostgreSQL 14 or newer on the machine." >&2
+    say "no PostgreSQL to fetch for this platform; set DATABASE_URL, or install PostgreSQL 14 or newer on the machine."
 fi
+say "installing $packages into $venv"
 # The locks are complete. A resolver would look at releases newer than the locked ones, and reject them for having no hash.
 install --require-hashes --no-deps "${locks[@]}"
-install --no-deps --no-build-isolation --editable .
+say "installing Orderwright from this directory"
+install --quiet --no-deps --no-build-isolation --editable .
 fetch_postgres
-checksum >"$stamp"
-[ "$goal" = dev ] && checksum >"$venv/.made-for-run"
-exit 0
+for name in $satisfied; do checksum >"$venv/.made-for-$name"; done

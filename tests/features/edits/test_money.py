@@ -392,6 +392,7 @@ def test_a_lost_refund_of_a_refused_edit_does_not_lower_the_price(open_shop):
     assert finish(shop) == [TOTAL, 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [None, "checkout"])
 @pytest.mark.parametrize("ships", [False, True])
 def test_a_backup_from_any_moment_of_an_edit_charges_each_amount_once(open_shop, kind, ships):

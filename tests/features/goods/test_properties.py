@@ -23,6 +23,7 @@ from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
+from tests.kit.parameters import slow_after
 from tests.kit.refund_bugs import REFUND_BUGS
 
 SLOW_SEEDS = (*range(3, 30), 272)  # in the last, an automatic refund equals the goodwill and waits for a decision
@@ -73,7 +74,11 @@ def is_found(invariant, known_seed, actions=UNCHECKED_ACTIONS):
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(3), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
+    "seed",
+    [
+        *slow_after(1, [*range(3), *REGRESSION_SEEDS]),
+        *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS),
+    ],
 )
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed, UNCHECKED_ACTIONS if seed in REGRESSION_SEEDS else ACTIONS)

@@ -13,6 +13,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.orders import an_order
+from tests.kit.parameters import slow_after
 from tests.kit.shop.shop import Shop
 from tests.kit.shop.warehouses import LOGISTICS, STAFF
 
@@ -49,7 +50,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.parametrize("direction", ["forward", "back", "alternating"])
+@pytest.mark.parametrize("direction", slow_after(1, ["forward", "back", "alternating"]))
 @pytest.mark.parametrize("change", CHANGES)
 def test_every_open_order_ships_once_and_is_charged_once(change, direction):
     old, new = reversed(CHANGES[change]) if direction == "back" else CHANGES[change]

@@ -204,6 +204,7 @@ def random_amounts(random):
     return order
 
 
+@pytest.mark.slow
 def test_any_tax_and_discount_give_the_same_prices_again():
     random = Random(1)
     valid = 0

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from tests.kit.fixtures.shops import connect_in_memory  # noqa: F401
+from tests.kit.parameters import slow_after
 from tests.kit.payments.accounts import GIFT_CARDS, Account
 from tests.kit.payments.histories import generate_account
 from tests.kit.payments.oracle import PRICES, SHIPPING
@@ -106,7 +107,7 @@ def run_account(history):
         return account.shop.view(ORDER)
 
 
-@pytest.mark.parametrize("number", range(20))
+@pytest.mark.parametrize("number", slow_after(3, range(20)))
 def test_the_outside_account_agrees_with_the_customers_money_in_random_histories(number):
     run_account(generate_account(run_seed() * 1000 + number))
 

@@ -8,6 +8,7 @@ from orderwright.domain.process.accounts import balance, parcel_cash, payer
 from orderwright.domain.process.payments import awaited_payment
 from tests.kit.checker.mutable_evidence import MutableEvidence
 from tests.kit.checker.refunds import refunds_are_exact
+from tests.kit.parameters import slow_after
 from tests.kit.payments.accounts import Account, run
 from tests.kit.payments.histories import generate_account, shrink, violation
 from tests.kit.plugins.seeds import run_seed
@@ -34,6 +35,7 @@ REGRESSIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 30))])
 def test_the_account_ends_even_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
@@ -44,7 +46,7 @@ def test_the_account_ends_even_in_random_histories(batch):
             pytest.fail(f"{message}\nTrace it with: {command}")
 
 
-@pytest.mark.parametrize("name", REGRESSIONS)
+@pytest.mark.parametrize("name", slow_after(2, REGRESSIONS))
 def test_the_account_ends_even_in_histories_that_once_failed(name):
     run(REGRESSIONS[name])
 

@@ -15,6 +15,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import OrderLine
 from tests.features.recovery.dead_letters import confirm
 from tests.kit.orders import eur
+from tests.kit.parameters import slow_after
 from tests.kit.shop.checkouts import examplepay_shop, stripe_shop
 from tests.kit.shop.pipeline import step_once
 
@@ -96,7 +97,7 @@ def test_staff_cannot_refund_cancelled_goods_again(shop):
 
 
 @pytest.mark.parametrize("reason", ["not_sent", "goodwill"])
-@pytest.mark.parametrize("sequence", list(permutations(["ship", "cancel", "refund", "work"])), ids="-".join)
+@pytest.mark.parametrize("sequence", slow_after(2, permutations(["ship", "cancel", "refund", "work"])), ids="-".join)
 def test_cancelled_goods_are_refunded_once_in_any_sequence(shop, sequence, reason):
     submit(shop)
     commands = {
@@ -213,7 +214,7 @@ def test_refunded_shipping_is_not_refunded_again_when_only_a_download_remains(sh
 
 
 @pytest.mark.parametrize("lid_stays", [True, False])
-@pytest.mark.parametrize("gift_card", [0, 200, 2000, 2200, 5000, TOTAL])
+@pytest.mark.parametrize("gift_card", slow_after(2, [0, 200, 2000, 2200, 5000, TOTAL]))
 def test_shipping_that_staff_repay_outside_the_gateway_is_not_refunded_again(shop, gift_card, lid_stays):
     submit(shop, digital="lid" if lid_stays else "", gift_card=gift_card)
     shop.do(c.RefundOrder("o1", shipping=True, outside_gateway=True))

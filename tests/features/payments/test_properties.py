@@ -12,6 +12,7 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import fraud_alerts, sync
 from orderwright.domain.process.payments.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
+from tests.kit.parameters import slow_after
 from tests.kit.payments.histories import generate, shrink, violation
 from tests.kit.payments.scenario import run
 from tests.kit.plugins.seeds import run_seed
@@ -177,6 +178,7 @@ EDIT_BUGS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 24))])
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
@@ -186,7 +188,7 @@ def test_the_properties_hold_in_random_histories(batch):
             pytest.fail(f"{message}\nTrace it with: python -m tests.features.payments '{shrink(history)}'")
 
 
-@pytest.mark.parametrize("name", REGRESSIONS)
+@pytest.mark.parametrize("name", slow_after(8, REGRESSIONS))
 def test_the_properties_hold_in_histories_that_once_failed(name):
     run(REGRESSIONS[name])
 

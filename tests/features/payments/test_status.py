@@ -105,6 +105,7 @@ def is_consistent(status, money):
     }.get(status, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 24))])
 def test_the_summary_agrees_with_the_balance_in_random_histories(batch):
     first = run_seed() * 1000 + batch * 15

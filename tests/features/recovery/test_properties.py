@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 
+import pytest
 from hypothesis import example, given, note
 from hypothesis import strategies as st
 from msgspec import structs
@@ -199,6 +200,7 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
         yield shop, records
 
 
+@pytest.mark.slow
 @given(
     payment=st.sampled_from(["simulator", "simulator", "checkout", "saved card", "prepaid"]),
     sender=st.sampled_from(["carrier", "service", "person"]),

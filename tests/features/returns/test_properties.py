@@ -62,6 +62,7 @@ BUGS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 8))])
 def test_the_properties_hold_in_random_histories(batch, capsys):
     first = run_seed() * 1000 + batch * BATCH_SIZE

@@ -626,6 +626,7 @@ def test_the_refund_of_a_replacement_from_an_earlier_release_has_the_same_balanc
     assert (money.paid, money.owed, money.awaited) == (700, 700, 0)
 
 
+@pytest.mark.slow
 @given(gift_card=st.integers(0, TOTAL - 1), deliveries=st.permutations(["cup", "cup", "cup", "pot"]), data=st.data())
 def test_the_parcels_collect_the_amount_once_in_any_sequence(gift_card, deliveries, data):
     with closing(Shop()) as shop:
@@ -673,6 +674,7 @@ AFTER_SHIPPING = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(gift_card=st.sampled_from([0, 200, 700, 2000]), commands=st.lists(AFTER_SHIPPING, min_size=2, max_size=8))
 def test_in_any_sequence_staff_repay_no_more_than_was_paid_and_the_sales_are_the_rest(gift_card, commands):
     with closing(Shop()) as shop:

@@ -4,6 +4,8 @@ import json
 from contextlib import closing
 from urllib.request import Request, urlopen
 
+import pytest
+
 from tests.kit.orders import BERLIN, order_document
 from tests.kit.postgres.backups import count_events, run
 from tests.kit.program import Program
@@ -13,6 +15,7 @@ from tests.kit.servers.smtp import smtp_server
 from tests.kit.waiting import await_that
 
 
+@pytest.mark.slow
 def test_a_parcel_ships_with_the_purchased_label_once_labels_are_no_longer_paused(database, simulator, tmp_path):
     with closing(FakeEasyPost()) as account, smtp_server() as smtp:
         settings = account.settings("MAIN") | {

@@ -186,6 +186,7 @@ def test_the_answer_ships_a_parcel_and_a_backorder_despite_another_hold(connect)
     assert shop.fake.available("JUG") == 4
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_a_bundle_is_deducted_as_its_components_and_a_download_is_delivered(connect):
     shop = open_shop(connect)
@@ -197,6 +198,7 @@ def test_a_bundle_is_deducted_as_its_components_and_a_download_is_delivered(conn
     assert (shop.view(order).order.closed, on_hand(shop), shop.problems(order)) == ("delivered", 16, [])
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_a_counter_sale_that_was_deducted_without_follow_stock_is_not_imported_later(connect):
     shop = open_shop(connect, follow_stock=False)
@@ -207,6 +209,7 @@ def test_a_counter_sale_that_was_deducted_without_follow_stock_is_not_imported_l
     assert (shop.id(order), on_hand(shop), shop.problems()) == ("", 18, [])
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_a_counter_sale_reaches_the_sales_report(connect):
     shop = open_shop(connect)
@@ -216,6 +219,7 @@ def test_a_counter_sale_reaches_the_sales_report(connect):
     assert sales(shop.runtime.storage.store(), "total") == [(1990,)]
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_a_deducted_counter_sale_is_not_imported_when_staff_add_an_address(connect):
     shop = open_shop(connect, follow_stock=False)
@@ -230,6 +234,7 @@ def test_a_deducted_counter_sale_is_not_imported_when_staff_add_an_address(conne
     assert (shop.id(order), on_hand(shop), shop.problems()) == ("", 18, [])
 
 
+@pytest.mark.slow
 @only_woocommerce
 @pytest.mark.parametrize(("method", "owed_units"), [("stripe", 3), ("cod", 1)])
 def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(connect, method, owed_units):
@@ -598,6 +603,7 @@ def test_an_earlier_cancellation_does_not_hide_an_added_unit(connect_in_memory):
     assert (shop.shipped(order)["CUP"], "1 x CUP" in request) == (2, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sku", ["CUP", "SET"])
 @pytest.mark.parametrize("is_cancelled_first", [True, False])
 def test_a_cancelled_unit_that_the_completed_order_still_has_leads_to_one_count(connect, sku, is_cancelled_first):

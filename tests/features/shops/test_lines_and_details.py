@@ -134,6 +134,7 @@ def earlier_release():
         yield
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_orders_that_were_imported_with_a_variant_as_personalization_finish(connect):
     shop = clothing_shop(connect)
@@ -204,6 +205,7 @@ def findings(shop):
     return list(check_shop(api, shop.connector.stock.saleable, options, settings, skus))
 
 
+@pytest.mark.slow
 @only_woocommerce
 @pytest.mark.parametrize("follow_stock", [False, True])
 def test_the_check_warns_if_typed_stock_is_overwritten(connect, follow_stock):
@@ -212,6 +214,7 @@ def test_the_check_warns_if_typed_stock_is_overwritten(connect, follow_stock):
     assert warnings == ([] if follow_stock else ["set follow_stock = true, or change stock only in Orderwright"])
 
 
+@pytest.mark.slow
 def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform):
     shop = connect(settings=STAFF)
     methods = tomllib.loads(Page("docs/how-to/connect-a-shop.md").blocks("toml")[1])["shops"]["main"][
@@ -247,6 +250,7 @@ def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform
     assert (shop.fake.reports(orders[0]), shop.fake.shipping_emails(orders[0])) == ([("", {"CUP": 1})], 0)
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_completing_an_order_in_the_shop_sends_no_note_without_a_tracking_number(connect):
     shop = connect(settings=STAFF | {"carrier_service": "manual"})
@@ -257,6 +261,7 @@ def test_completing_an_order_in_the_shop_sends_no_note_without_a_tracking_number
     assert (shop.fake.reports(order), shop.fake.shipping_emails(order)) == ([("", {"CUP": 2})], 0)
 
 
+@pytest.mark.slow
 @only_woocommerce
 def test_a_parcel_without_a_tracking_number_is_announced_if_goods_remain_to_ship(connect):
     shop = connect(settings=STAFF | {"carrier_service": "manual"})

@@ -262,6 +262,7 @@ def test_the_item_names_the_goods_and_links_to_the_shop(connect_in_memory, platf
     assert "It is for 1 x TEA and the shipping;" in shop.items()[0].action
 
 
+@pytest.mark.slow
 def test_turning_the_setting_on_pays_only_new_debts(connect):
     shop = connect(settings=STAFF)
     seen = returned(shop)
@@ -277,6 +278,7 @@ def test_turning_the_setting_on_pays_only_new_debts(connect):
     assert {item.order_id for item in shop.items()} == {seen, unseen}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outcome", ["pays", "pays_with_error"])
 def test_a_restore_from_before_the_request_does_not_repeat_it(connect, outcome):
     shop = connect(settings=STAFF, send_refunds=True)

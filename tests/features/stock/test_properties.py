@@ -4,6 +4,8 @@ from contextlib import closing
 from datetime import timedelta
 from random import Random
 
+import pytest
+
 from orderwright import commands as c
 from orderwright.application.api.order_response import build_order
 from orderwright.domain.process.stock.promise_dates import awaited_skus, promise
@@ -73,6 +75,7 @@ def test_ordinary_orders_at_one_warehouse_are_allocated_exactly_on_their_dates()
         assert promised == actual, seed
 
 
+@pytest.mark.slow
 def test_no_line_is_allocated_after_its_date():
     exact = 0
     for seed in (227, *range(run_seed(), run_seed() + 25)):

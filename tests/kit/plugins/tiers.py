@@ -1,4 +1,4 @@
-"""Pytest plugin that prevents unit tests from using PostgreSQL, and distributes the tests among the processes."""
+"""Pytest plugin that assigns the tests to tiers and processes, and prevents unit tests from using PostgreSQL."""
 
 from collections.abc import Generator
 from typing import NoReturn
@@ -10,11 +10,17 @@ from tests.kit.servers.postgres import PostgresServer
 
 BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
 CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
+QUICK_TESTS = ("tests/unit/", "tests/features/")
 LONG_TESTS = ("tests/faults/", "tests/features/", "tests/system/")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.option.loadscopereorder = False  # xdist would start with the groups that have the most tests
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if not item.nodeid.startswith(QUICK_TESTS):
+        item.add_marker("slow")
 
 
 @pytest.hookimpl(tryfirst=True)

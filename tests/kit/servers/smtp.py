@@ -10,12 +10,9 @@ from email.message import EmailMessage  # noqa: TC003 - an annotation of a field
 from email.policy import default
 from typing import Any
 
-import pytest
+from aiosmtpd import controller, smtp
 
 from tests.kit.servers.ports import reserve_port
-
-controller = pytest.importorskip("aiosmtpd.controller")
-smtp = pytest.importorskip("aiosmtpd.smtp")
 
 logging.getLogger("mail.log").setLevel(logging.ERROR)  # aiosmtpd logs a warning about its own code at each login
 

@@ -1,5 +1,6 @@
 """Sanity checks for the test environment: xdist groups, lock files and module aliases."""
 
+import re
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -26,8 +27,25 @@ def test_lock_files_include_all_transitive_dependencies() -> None:
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+def test_the_test_lock_has_the_versions_and_hashes_of_the_development_lock() -> None:
+    def pins(name):
+        text = (ROOT / "requirements" / name).read_text(encoding="utf-8")
+        return set(re.findall(r"\S+==\S+|sha256:\w+", text))
+
+    assert set() < pins("test.lock") < pins("dev.lock")
+
+
+def test_no_quick_test_is_skipped_for_a_missing_package() -> None:
+    """CI runs `make test` with only the test packages, so such a test would never run."""
+    files = [path for folder in ("unit", "features", "kit") for path in (ROOT / "tests" / folder).rglob("*.py")]
+    assert [path for path in files if re.search(r"importorskip\(", path.read_text(encoding="utf-8"))] == []
+
+
 def test_no_module_is_loaded_under_two_names() -> None:
-    """Aliases resolve to the same modules, even with the source directories on the import path."""
+    """Aliases resolve to the same modules, even with the source directories on the import path.
+
+    Only pytest's timeout applies: in a new environment, the program compiles the product and its libraries.
+    """
     program = """
 import importlib, os, pkgutil, sys
 import orderwright, domain.errors, infrastructure.intake, workers.intake, workers.producer
@@ -39,9 +57,7 @@ ours = [file for file in files if file.startswith(os.getcwd() + os.sep) and ".ve
 ours = [file for file in ours if "former_names" not in file]  # aliases define nothing
 print(len(ours), *{file for file in ours if ours.count(file) > 1})
 """
-    result = subprocess.run(
-        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, timeout=60, check=True
-    )
+    result = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=True)
     module_count, *duplicates = result.stdout.split()
     assert int(module_count) > 300
     assert duplicates == []

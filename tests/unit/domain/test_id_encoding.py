@@ -53,6 +53,7 @@ def test_distinct_ids_have_distinct_encodings(first: str, second: str) -> None:
     assert (id_encoding.encode_id(first) == id_encoding.encode_id(second)) == (first == second)
 
 
+@pytest.mark.slow
 @given(plain_ids)
 @example("A2F")
 def test_first_release_ids_encode_as_themselves(key: str) -> None:

@@ -21,7 +21,11 @@ print(*(client and client.__module__ for client in (SQLAlchemyPGMQueue, pgmq.SQL
 
 @pytest.mark.parametrize(
     ("setup", "expected"),
-    [("", "pgmq.sqlalchemy_queue pgmq.sqlalchemy_async_queue"), ("sys.modules['sqlalchemy'] = None", "None None")],
+    [
+        # `make test` does not install SQLAlchemy.
+        pytest.param("", "pgmq.sqlalchemy_queue pgmq.sqlalchemy_async_queue", marks=pytest.mark.slow),
+        ("sys.modules['sqlalchemy'] = None", "None None"),
+    ],
     ids=["with SQLAlchemy", "without SQLAlchemy"],
 )
 def test_pgmq_loads_its_sqlalchemy_clients_on_first_use(setup: str, expected: str) -> None:

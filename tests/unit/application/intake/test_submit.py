@@ -183,6 +183,7 @@ def test_overlong_line_is_rejected_and_submission_continues() -> None:
     assert (report.accepted, report.refused, report.first_refused[0].line) == (2, 1, 2)
 
 
+@pytest.mark.slow
 def test_endless_line_stops_with_an_error() -> None:
     with open_source("/dev/zero") as zeros:
         report = submit_lines(zeros, new_intake())
@@ -212,6 +213,7 @@ class LargeInvalidFile:
         return self._chunk if self._remaining > 0 else b""
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
     """The peak includes allocations by other threads, so it is measured up to three times."""
 

@@ -1,0 +1,43 @@
+"""An order finishes on PostgreSQL after an open circuit breaker and after an expired lease."""
+
+import pytest
+
+from orderwright.application.breakers.model import Limits, State
+from orderwright.application.breakers.operator_actions import BreakerControl
+from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.domain import outside
+from orderwright.infrastructure.postgres.breakers import PostgresBreakers
+from tests.kit.shop.pipeline import drive
+
+
+@pytest.fixture(autouse=True)
+def _order(shop):
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1")
+
+
+def test_an_order_waits_for_an_open_breaker_and_resumes_when_it_closes(shop):
+    store = PostgresBreakers(shop.store._database)
+    control = BreakerControl(store, Limits(), process="cli")
+    control.force("payment", State.OPEN, duration=None, who="test", why="maintenance")
+    shop.worker(breakers=SharedBreakers(store, process="w", refresh_interval_s=0))
+    drive(shop, lambda: control.view(["payment"])[0].waiting == 1, wake_ready_jobs=True)
+    shop.place("o2")  # its progress shows that the worker has had time for the first order
+    drive(shop, lambda: control.view(["payment"])[0].waiting == 2, wake_ready_jobs=True)
+    assert shop.world.requests(outside.AuthorizePayment) == []
+
+    control.force("payment", State.CLOSED, duration=None, who="test", why="done")
+    drive(shop, lambda: shop.closed("o1", "o2"), wake_ready_jobs=True)
+    assert shop.world.captures() == {"o1+1": 1, "o2+1": 1}
+
+
+def test_another_worker_takes_over_a_job_whose_lease_has_expired(shop):
+    stalled = shop.worker()
+    drive(shop, lambda: bool(shop.world.requests(outside.AuthorizePayment)), stalled, wake_ready_jobs=True)
+    assert shop.store.requeue_orphans() == 0
+
+    shop.store.sql("UPDATE holders SET expires_at = clock_timestamp() - interval '1 h'")
+    assert shop.store.requeue_orphans() > 0
+    drive(shop, lambda: shop.closed("o1"), shop.worker(), wake_ready_jobs=True)
+    assert shop.world.captures() == {"o1+1": 1}
