@@ -201,6 +201,7 @@ def test_no_refund_is_sent_unless_its_intent_is_known_to_be_stored(shop, monkeyp
     assert paid(shop, order) == []
 
 
+@pytest.mark.slow
 def test_a_refund_by_staff_before_any_request_of_the_pass_is_not_doubled(shop):
     """Staff refund just before the first request, the second one, and so on. The last is the refund itself."""
     for moment in range(1, 30):

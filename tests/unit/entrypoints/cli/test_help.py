@@ -20,6 +20,7 @@ from orderwright.entrypoints.cli.app import HINTS
 from orderwright.entrypoints.cli.registry import PANELS, app
 from orderwright.entrypoints.cli.write_commands import SENTENCES
 from tests.kit.cli_command import COMMAND
+from tests.kit.parameters import slow_after
 
 GROUPS = {
     "steps": {"list", "complete", "add", "repeat", "skip", "retry"},
@@ -124,7 +125,7 @@ def test_health_probe_help_works_despite_the_fast_path() -> None:
     )
 
 
-@pytest.mark.parametrize("path", ALL_PATHS, ids=" ".join)
+@pytest.mark.parametrize("path", slow_after(20, ALL_PATHS), ids=" ".join)
 def test_help_lists_usage_and_subcommands(path: tuple[str, ...]) -> None:
     result = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
     assert result.exit_code == 0

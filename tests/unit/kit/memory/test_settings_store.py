@@ -36,5 +36,6 @@ class TestConcurrency(settings.ConcurrencyContract):
     pass
 
 
+@pytest.mark.slow
 def test_random_operations_match_the_reference_model(store: SettingsStore) -> None:
     run_settings_machine(store, store, max_examples=50, stateful_step_count=30)
