@@ -49,6 +49,7 @@ show_progress() {
     while read -r action name rest; do
         case $action in
             Collecting) name=${name%%==*} ;;
+            Processing) name=${name##*/}; name=${name%%-*} ;; # a wheel in a local index
             Installing) [ "$width" -gt 0 ] || continue; name="(unpacking)" ;;
             *) continue ;;
         esac

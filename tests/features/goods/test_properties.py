@@ -208,6 +208,7 @@ def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, see
     assert is_found(expected, seed, REFUND_ACTIONS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(2, 30), 191, 355, 368])]
 )

@@ -131,6 +131,7 @@ def test_the_shipping_email_of_a_gift_or_a_free_replacement_has_no_prices(shop, 
     assert "Total: €13.90" in texts(inbox, "Your order gift")[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size", "is_shown"),
     [("logo.png", 100, True), ("logo.png", 200_001, False), ("logo.svg", 100, False), ("missing.png", 0, False)],

@@ -112,6 +112,7 @@ def test_the_outside_account_agrees_with_the_customers_money_in_random_histories
     run_account(generate_account(run_seed() * 1000 + number))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("history", RARE_HISTORIES)
 def test_the_outside_account_agrees_with_the_customers_money_in_rare_histories(history):
     run_account(history)
@@ -166,6 +167,7 @@ def test_the_price_is_due_until_a_shop_reports_the_payment(connect_in_memory):  
     expect(view, outside_account, received=0, unsent=0, due=view.placed.total.amount)  # 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platform", ["shopify"])
 def test_a_shop_owes_no_more_for_cancelled_goods_than_its_refunds_have_left(connect_in_memory):  # noqa: F811
     shop = connect_in_memory(settings=STAFF)
@@ -248,6 +250,7 @@ class Ledger(Scenario):
         """Skip the scenario's own properties, whose oracle does not know the repayments of this class."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("too_much",)])
 @pytest.mark.parametrize("_number", range(4))
 def test_staff_owe_the_larger_of_the_excess_and_the_failed_refunds(rng, options, _number):

@@ -7,6 +7,7 @@ import pytest
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Condition
+from tests.kit.parameters import slow_after
 from tests.kit.payments.scenario import Scenario, run
 from tests.kit.payments.storage import ORDER
 
@@ -34,12 +35,15 @@ def test_a_failed_refund_is_owed_after_a_won_dispute():
 
 @pytest.mark.parametrize(
     "steps",
-    [
-        "settle_refund failed; poll; decide lost; poll",
-        "settle_refund failed; decide lost; poll",
-        "decide lost; poll; settle_refund failed; poll",
-        "settle_refund failed; decide won; poll; appeal; poll; decide lost; poll",
-    ],
+    slow_after(
+        1,
+        [
+            "settle_refund failed; poll; decide lost; poll",
+            "settle_refund failed; decide lost; poll",
+            "decide lost; poll; settle_refund failed; poll",
+            "settle_refund failed; decide won; poll; appeal; poll; decide lost; poll",
+        ],
+    ),
 )
 @pytest.mark.parametrize(
     ("refund", "dispute", "expected"),
@@ -98,6 +102,7 @@ def test_a_failed_refund_waits_for_a_pending_sync():
         assert advice_of(scenario) == {"refund-1": (500, ["settle", "review_failed_refunds"])}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("dispute", "owed"), [(4499, 2000), (500, 500)])
 def test_a_settled_refund_is_listed_again_if_the_dispute_that_paid_it_is_won_on_appeal(dispute, owed):
     appealed = OVERTAKEN.format(refund=2000, dispute=dispute) + "; decide lost; clerk 0; appeal; poll"

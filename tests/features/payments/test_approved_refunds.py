@@ -282,6 +282,7 @@ def test_a_refund_that_is_settled_after_one_at_the_provider_counts_once(shop):
     assert fold_order(shop.store.read_orders(["o1"])).refunded == TOTAL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("answer", "total"), [("deduct", POT), ("ignore", POT + 2000)])
 @pytest.mark.parametrize(
     ("outside", "is_store_credit", "is_repaid", "item"),

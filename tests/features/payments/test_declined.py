@@ -108,6 +108,7 @@ def test_an_order_that_was_paid_elsewhere_ships_without_a_charge(shop, arrange):
     assert shop.violations() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arrange", DECLINES)
 @pytest.mark.parametrize("change", ["cancellation", "return"])
 def test_the_customer_gets_back_the_price_of_goods_that_were_paid_elsewhere(shop, arrange, change):
@@ -293,6 +294,7 @@ def test_the_email_and_the_item_name_an_expiry_and_the_amount_that_is_still_due(
     assert "EUR 30.00 is due; unshipped units will be cancelled at" in item.problem
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", ["en", "de"])
 @pytest.mark.parametrize("has_own_template", [False, True])
 def test_every_version_of_the_email_has_the_deadline_and_the_link(shop, tmp_path, language, has_own_template):

@@ -9,6 +9,7 @@ from orderwright.application.reports.sales_journal import entries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.money_owed import money_owed
+from tests.kit.parameters import slow_after
 from tests.kit.payments.accounts import GOODWILL, run
 from tests.kit.payments.storage import ORDER
 from tests.kit.shop.shop import STAFF_SHIP, Shop
@@ -95,13 +96,16 @@ def test_an_order_that_only_the_gateway_pays_accepts_no_excess(shop):
 
 @pytest.mark.parametrize(
     "history",
-    [
-        "invoice: cancel 1; overpay 61; overpay 4999; ship; deliver; take_back ignore",
-        "invoice: ship; goodwill; overpay 900; repay; refund_shipping",
-        "transfer: overpay 61; add; cancel",
-        "cash: ship; deliver; goodwill; repay; overpay 4999",
-        "card gift_card: overpay 900; ship; deliver",
-    ],
+    slow_after(
+        1,
+        [
+            "invoice: cancel 1; overpay 61; overpay 4999; ship; deliver; take_back ignore",
+            "invoice: ship; goodwill; overpay 900; repay; refund_shipping",
+            "transfer: overpay 61; add; cancel",
+            "cash: ship; deliver; goodwill; repay; overpay 4999",
+            "card gift_card: overpay 900; ship; deliver",
+        ],
+    ),
 )
 def test_the_sales_equal_the_price_after_an_excess(history):
     account = run(history)

@@ -64,6 +64,7 @@ def recommended(shop):
     return [item.actions[0].name for item in order_items(shop.view("o1"))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reduction", [CANCEL_POT, c.EditOrder("o1", remove={2: 1})], ids=["cancellation", "edit"])
 @pytest.mark.parametrize("is_held", [False, True])
 def test_a_reduction_is_refunded_while_other_goods_wait(shop, reduction, is_held):
@@ -371,6 +372,7 @@ def test_a_cancellation_that_is_repeated_after_a_restore_refunds_nothing_more(sh
     assert finish(shop) == TOTAL - 3000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("amounts", "cancellations"),
     [([5000], [{2: 1}, {3: 1}]), ([3000, 2000], [{2: 1, 3: 1}]), ([3000], [{2: 1, 3: 1}]), ([2521], [{2: 1, 3: 1}])],
@@ -486,6 +488,7 @@ def test_the_advice_deducts_the_refund_of_a_lost_parcel_whose_shipment_was_repor
     assert item.actions[0].earlier_refunds == "deduct"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("amount", "is_finished"), [(2521, False), (3000, False), (3000, True)])
 def test_a_refund_that_resembles_the_automatic_one_waits_and_cannot_be_recorded_as_paid(shop, amount, is_finished):
     submit(shop)

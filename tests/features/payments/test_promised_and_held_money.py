@@ -14,6 +14,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.values import OrderLine
 from tests.kit.orders import eur
+from tests.kit.parameters import slow_after
 from tests.kit.shop.checkouts import stripe_shop
 from tests.kit.shop.shop import Shop
 
@@ -110,7 +111,7 @@ def reship_and_record(shop, paid):
         shop.do(c.CollectPayment("o1-R1", how="elsewhere", amount=paid))
 
 
-@pytest.mark.parametrize("paid", [0, 300, 2000, 4000, TOTAL])
+@pytest.mark.parametrize("paid", slow_after(1, [0, 300, 2000, 4000, TOTAL]))
 @pytest.mark.parametrize("end", ["cancelled", "cancelled in parts", "lost"])
 def test_the_payment_for_a_replacement_that_never_arrives_is_owed(shop, paid, end):
     reship_and_record(shop, paid)
@@ -127,7 +128,7 @@ def test_the_payment_for_a_replacement_that_never_arrives_is_owed(shop, paid, en
     assert shop.items() == ([f"outside-{paid}"] if paid else [])
 
 
-@pytest.mark.parametrize("paid", [0, 2000, 4000, TOTAL])
+@pytest.mark.parametrize("paid", slow_after(1, [0, 2000, 4000, TOTAL]))
 @pytest.mark.parametrize("parts", [[None], [{2: 1}, None]])
 def test_the_next_replacement_collects_only_what_is_unpaid(shop, paid, parts):
     reship_and_record(shop, paid)

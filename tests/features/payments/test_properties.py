@@ -210,6 +210,7 @@ def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization
     run("automatic unpaid: lag submit; hold; lag release; lag pay good; lag poll; hold")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("actions", "expected"),
     [
@@ -248,6 +249,7 @@ def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
     assert not order_problems.order_items(scenario.view)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("history", "kept"),
     [
@@ -327,6 +329,7 @@ def test_a_dispute_that_is_won_and_then_lost_on_appeal_is_a_shortfall(poll):
     assert [item.key for item in order_problems.order_items(scenario.view)] == ["shortfall-4999"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clerk", ["", "clerk"], ids=["settled after both failures", "settled in between"])
 @pytest.mark.parametrize("amount", [500, 4999])
 def test_a_clerk_pays_once_if_a_refund_and_its_replacement_at_stripe_both_fail(clerk, amount):

@@ -77,6 +77,7 @@ def test_a_listed_order_is_recognized_however_late_it_is_resubmitted(open_shop):
     assert "RecoveryChecked" not in shop.event_types("new")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", [Policy(), Policy(sender="service")], ids=["carrier", "warehouse service"])
 @pytest.mark.parametrize("has_ledger", [True, False])
 def test_a_backup_from_any_moment_of_an_order_leads_to_the_same_result(open_shop, restore, policy, has_ledger):

@@ -171,6 +171,7 @@ def test_a_later_return_itemizes_a_refund_without_changing_the_closed_month(shop
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("actions", "expected"),
     [

@@ -27,6 +27,7 @@ from orderwright.domain.process.returns.found_parcels import is_refunded
 from tests.kit.checker.payment_status import payment_columns
 from tests.kit.checker.reference_model import fold
 from tests.kit.orders import order_document
+from tests.kit.parameters import slow_after
 from tests.kit.reports import ALL_DAYS, movements
 from tests.kit.shop.bundles import SHIPPING
 from tests.kit.shop.shop import Shop
@@ -167,6 +168,7 @@ def test_a_cancelled_parcel_that_shipped_anyway_collects_its_cash_only_on_delive
     assert sum(row.total for row in sales_rows(shop.store, ALL_DAYS)) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "afterward", "is_discarded", "surplus"),
     [
@@ -303,7 +305,7 @@ def test_a_refused_parcel_leaves_the_sale_and_the_refunds_of_a_delivered_one(sho
     assert paid_and_owed(shop)[1] == 1000
 
 
-@pytest.mark.parametrize("scope", [{}, {"lines": {1: 1}}, {"shipping": True}, {"lines": {1: 1, 2: 1}}])
+@pytest.mark.parametrize("scope", slow_after(1, [{}, {"lines": {1: 1}}, {"shipping": True}, {"lines": {1: 1, 2: 1}}]))
 @pytest.mark.parametrize("outcome", ["lost", "returned"])
 def test_a_refund_without_a_claim_cannot_include_uncollected_cash(shop, outcome, scope):
     split_order(shop)
@@ -338,6 +340,7 @@ def repay(shop):
         shop.do(c.SettleMoneyOwed("o1", item=item.key, note="credited"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gift_card", [0, 700])
 @pytest.mark.parametrize("refund", EARLY_REFUNDS)
 @pytest.mark.parametrize("is_split", [False, True])
@@ -407,6 +410,7 @@ def test_a_refund_is_owed_again_if_the_parcel_was_delivered_after_all(shop):
     assert paid_and_owed(shop) == (TOTAL, 3000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gift_card", [0, 700])
 @pytest.mark.parametrize("fate", ["returned", "cancelled", "damaged"])
 def test_the_refund_of_a_replacement_owes_its_cash_only_if_it_was_delivered(shop, fate, gift_card):

@@ -10,6 +10,7 @@ from orderwright.commands import AdjustStock, CancelOrder, CountStock, DismissIt
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Condition
 from tests.kit.fixtures.shops import any_storage
+from tests.kit.parameters import slow_after
 from tests.kit.reports import sales
 from tests.kit.shop.connected import STAFF
 
@@ -558,7 +559,7 @@ def test_staff_record_an_added_unit_as_shipped_by_following_the_advice(connect_i
 
 
 @only_woocommerce
-@pytest.mark.parametrize("decision", ["none", "release", "dismiss"])
+@pytest.mark.parametrize("decision", slow_after(1, ["none", "release", "dismiss"]))
 def test_confirming_without_an_added_unit_leads_to_a_count(connect_in_memory, decision):
     shop = open_shop(connect_in_memory)
     order = complete_with_an_unpaid_cup(shop)

@@ -98,6 +98,7 @@ def test_without_the_setting_the_shops_figure_is_overwritten_and_no_product_is_t
     assert (on_hand(shop, "CUP"), shop.fake.available("CUP"), on_hand(shop, "SCARF")) == (20, 20, 0)
 
 
+@pytest.mark.slow
 def test_a_sale_at_any_point_of_a_pass_is_not_taken_for_an_edit(shop):
     fake = shop.fake
     sold = 0

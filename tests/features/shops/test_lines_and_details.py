@@ -62,6 +62,7 @@ def assert_reported(shop, expected):
         assert shop.fake.available(sku) == 20 - sum(units.get(sku, 0) for units in expected.values())
 
 
+@pytest.mark.slow
 @any_storage
 def test_a_size_change_on_either_side_or_both_is_reported(connect):
     shop = clothing_shop(connect)
@@ -81,6 +82,7 @@ def test_a_size_change_on_either_side_or_both_is_reported(connect):
     assert_reported(shop, {partly: {M: 1, L: 1}} | {order: {L: 2} for order in (in_shop, swapped, replaced, beside)})
 
 
+@pytest.mark.slow
 @only_woocommerce
 @any_storage
 def test_a_swap_that_settles_a_conflict_follows_the_shops_new_line(connect):

@@ -6,6 +6,7 @@ from orderwright import commands as c
 from orderwright.application.shops import refund_requests
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.accounts import balance
+from tests.kit.parameters import slow_after
 from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES
 from tests.kit.shop.connected import STAFF
 
@@ -142,6 +143,7 @@ def test_a_second_debt_waits_for_the_outcome_of_the_first_refund(shop):
     assert (paid(shop, order), shop.problems()) == ([995, 995], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outcome", GATEWAY_OUTCOMES)
 def test_only_a_confirmed_refund_counts_and_none_is_sent_again(shop, outcome):
     shop.fake.gateway = lambda: outcome
@@ -225,7 +227,9 @@ def test_a_refund_by_staff_before_any_request_of_the_pass_is_not_doubled(shop):
     assert "so the customer may have been paid twice" in shop.problems(order)[0]
 
 
-@pytest.mark.parametrize("cause", ["cancelled in the shop", "earlier refund", "older debt", "on hold", "transfer"])
+@pytest.mark.parametrize(
+    "cause", slow_after(1, ["cancelled in the shop", "earlier refund", "older debt", "on hold", "transfer"])
+)
 def test_a_debt_that_staff_may_be_paying_is_left_to_them_for_good(shop, cause):
     order = shop.order({"CUP": 3}, method="bacs" if cause == "transfer" else "")
     if cause == "cancelled in the shop":

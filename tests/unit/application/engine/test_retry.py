@@ -77,6 +77,7 @@ def test_permanent_error_is_not_retried(error: OrderwrightError) -> None:
     assert decide(error) == GiveUp(reason=f"{type(error).__name__}: {error}")
 
 
+@pytest.mark.slow
 def test_backoff_grows_up_to_the_cap() -> None:
     waits = [expect_retry(Transient("x"), attempts).due_in for attempts in (1, 2, 3, 4)]
     assert waits == [timedelta(seconds=0.05 + half) for half in (1.0, 2.0, 4.0, 5.0)]

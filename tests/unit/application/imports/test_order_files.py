@@ -251,6 +251,7 @@ def test_fuzzed_files_are_read_or_rejected(path, name):
     assert rejections
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("convert", "order", "values"),
     [

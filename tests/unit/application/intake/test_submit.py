@@ -85,6 +85,7 @@ def test_line_ends_do_not_matter(end: bytes, last: bytes) -> None:
     assert (report.read, report.accepted, exit_code(report)) == (2, 2, 0)
 
 
+@pytest.mark.slow
 def test_corpus_cases_have_the_expected_outcomes_in_a_file() -> None:
     """Only single-line, single-document cases apply. Most share an ID, so valid ones may be duplicates or conflict."""
     cases = [case for case in CASES if case.raw.strip() and not re.search(rb"\n|^\[|\}(x|\0| {300000,})$", case.raw)]

@@ -3,6 +3,7 @@
 from random import Random
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -77,6 +78,7 @@ def units_of(parcel: parcels.Fulfillment) -> int:
     return sum(units.quantity for units in parcel.created.units) if parcel.created else 0
 
 
+@pytest.mark.slow
 @given(HISTORIES)
 def test_stage_is_valid_and_terminal_only_for_closed_orders(generator: HistoryGenerator) -> None:
     for row in fold(generator).values():

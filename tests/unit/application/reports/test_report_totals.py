@@ -62,6 +62,7 @@ def test_payment_totals_equal_the_ledger_reconciliation():
     assert seen >= {"capture", "refund", "refund_failed", "checkout"}
 
 
+@pytest.mark.slow
 def test_closing_stock_reconciles_and_shipments_equal_the_stock_shipped():
     store = hourly_store(generate_history(2, 150).finish().appended)
     levels, shipped = rows("stock", store), Counter()

@@ -134,6 +134,7 @@ REALISTIC: dict[str, Callable[[Random], str]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", REALISTIC)
 def test_false_positive_rate_is_at_most_one_in_ten_thousand(kind: str) -> None:
     rng = Random(kind)

@@ -175,6 +175,7 @@ def test_the_replacement_of_a_swapped_line_is_no_difference(shop):
     assert differences(shop) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_correct_orders_and_transfers_are_no_difference(seed):
     warehouse = Warehouse(seed)

@@ -186,6 +186,7 @@ def test_a_common_command_shows_one_example_that_it_accepts(name: str, tmp_path,
     command.make_context(name, shlex.split(arguments)).close()  # parses and converts, but runs nothing
 
 
+@pytest.mark.slow
 def test_the_example_also_appears_if_the_command_is_loaded_alone() -> None:
     arguments = [sys.executable, "-m", "orderwright", "orders", "show", "--help"]
     assert "Example:" in subprocess.run(arguments, capture_output=True, text=True, check=True).stdout

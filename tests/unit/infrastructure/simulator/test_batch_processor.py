@@ -51,6 +51,7 @@ def test_failed_attempt_can_succeed_on_retry(tmp_path: Path) -> None:
     assert set(statuses) == {200, 500}
 
 
+@pytest.mark.slow
 def test_batch_replies_in_order_and_deduplicates_keys(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path / "ledger.db")
     processor = BatchProcessor(ledger, seed=1, behavior=Behavior(), clock_ms=lambda: 0)

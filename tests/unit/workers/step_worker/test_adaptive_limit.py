@@ -6,6 +6,7 @@ import pytest
 
 from orderwright.infrastructure.simulator.settings import Capacity
 from tests.kit.load_model import LoadModel, Service
+from tests.kit.parameters import slow_after
 
 
 def grown(**service):
@@ -19,7 +20,7 @@ def test_limit_reaches_the_ceiling_within_seconds_while_latency_is_steady(servic
     assert 0.95 <= grown(**service).run(10) / (100 / 0.3) <= 1.03
 
 
-@pytest.mark.parametrize("workers", [1, 2, 6])
+@pytest.mark.parametrize("workers", slow_after(1, [1, 2, 6]))
 @pytest.mark.parametrize(
     ("latency_s", "capacity"),
     [(0.002, {"per_s": 100}), (0.05, {"per_s": 100}), (1.0, {"per_s": 100}), (0.2, {"concurrent": 20})],

@@ -47,6 +47,7 @@ def test_refund_amount_for_lines_shipping_or_the_whole_order(options: dict[str, 
     assert amounts(with_refund(**options)) == {"o1+1": amount}
 
 
+@pytest.mark.slow
 @given(st.integers(30, 10**6), st.integers(1, 30))
 def test_the_units_of_a_line_add_up_to_its_amount(amount: int, quantity: int) -> None:
     line = replace(CUPS, amount=amount, quantity=quantity)

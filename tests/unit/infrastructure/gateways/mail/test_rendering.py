@@ -197,6 +197,7 @@ def test_template_with_bom_and_crlf_is_accepted(tmp_path: Path) -> None:
     assert render("refunded", REFUND, directory=tmp_path, language="de").subject == "Für Sie"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "text", "problem"),
     [
