@@ -125,8 +125,9 @@ def _print_summary(summary: "Summary") -> None:
     from orderwright.entrypoints.demo.techniques import labelled
 
     if summary.problems():  # in an unfinished run, orders and charges may only be waiting to be stored
+        failed = sum(not result.passed for result in summary.techniques.values())
         print(
-            f"\nFAILED: {summary.orders - summary.ended} orders unfinished, "
+            f"\nFAILED: {failed} of {len(summary.techniques)} techniques failed, {summary.orders - summary.ended} orders unfinished,\n"
             f"{summary.duplicate_charges} of {summary.charges} charges not in the event log"
         )
     else:

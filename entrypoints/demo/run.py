@@ -26,13 +26,14 @@ from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, order_intake
+from orderwright.entrypoints.bootstrap.process_config import default_name
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.sales_check import check_sales
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 from orderwright.entrypoints.demo.simulator_client import SimulatorClient
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
-from orderwright.entrypoints.demo.techniques import TECHNIQUES, Installation, labelled
+from orderwright.entrypoints.demo.techniques import TECHNIQUES, Installation, Replay, WorkerCrash, labelled
 from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
 
 POLL_INTERVAL_S = 0.25
@@ -159,6 +160,7 @@ class DemoRun:
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
+            self._await_workers(runtime)
             self._publish(runtime)
             self._submit_and_change(runtime, users)
             while not self._has_backorders.is_set():
@@ -169,6 +171,16 @@ class DemoRun:
             return
         except OrderwrightError as error:
             self._failure = f"the simulated shop failed: {error}"
+
+    def _await_workers(self, runtime: Runtime) -> None:
+        """Wait until every worker has its lease, so that the one to kill gets a share of the orders."""
+        while True:
+            names = {default_name("worker", pid=pid) for pid in self._supervisor.pids().values()}
+            with suppress(Transient):
+                holders = {lease.holder for lease in runtime.coordination.process_leases() if lease.held}
+                if len(names & holders) >= self._options.workers:
+                    return
+            self._pause(POLL_INTERVAL_S)
 
     def _publish(self, runtime: Runtime) -> None:
         """Publish the first orders with kombu, to the queue in the demo's database."""
@@ -232,8 +244,10 @@ class DemoRun:
     def _advance_techniques(self, runtime: Runtime) -> None:
         if unfinished := [technique for technique in self._techniques if not technique.is_finished]:
             jobs = runtime.queries.jobs.find()
+            awaits_crash = any(isinstance(technique, WorkerCrash) for technique in unfinished)
             for technique in unfinished:
-                technique.advance(jobs)
+                if not (awaits_crash and isinstance(technique, Replay)):  # a replay would block the search for calls
+                    technique.advance(jobs)
 
     def _poll(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> Iterator[ProgressSnapshot]:
         """Show and yield the progress until the shop fails, `timeout_s` passes or, without it, the orders stall."""

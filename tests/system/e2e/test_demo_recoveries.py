@@ -74,7 +74,6 @@ def test_the_demo_gives_up_if_the_dead_letter_is_never_retried(tmp_path: Path) -
     assert report["orders"] - report["ended"] == 1
 
 
-@pytest.mark.night
 def test_a_charge_without_an_event_fails_the_demo(tmp_path: Path) -> None:
     report = failed_report(tmp_path, change=CHARGE_AGAIN)
     assert (report["duplicate_charges"], len(report["problems"])) == (1, 1)

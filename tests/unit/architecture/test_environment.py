@@ -18,13 +18,14 @@ def test_xdist_group_is_appended_to_the_node_id(request: pytest.FixtureRequest) 
     assert request.node.nodeid.endswith("@together")
 
 
-def test_lock_files_include_all_transitive_dependencies() -> None:
-    """Lock files are installed without dependency resolution."""
+@pytest.mark.parametrize("lock", ["test", pytest.param("dev", marks=pytest.mark.slow)])
+def test_lock_files_include_all_transitive_dependencies(lock: str) -> None:
+    """Lock files are installed without dependency resolution. Each tier checks the lock that its target installs."""
     check = [sys.executable, "-m", "pip", "check"]
     if find_spec("pip") is None:
         check = ["uv", "pip", "check", "--python", sys.executable]
     result = subprocess.run(check, capture_output=True, text=True, check=False, timeout=60)
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.returncode == 0, f"{lock}.lock: {result.stdout}{result.stderr}"
 
 
 def test_the_test_lock_has_the_versions_and_hashes_of_the_development_lock() -> None:
