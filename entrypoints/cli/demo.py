@@ -127,7 +127,8 @@ def _print_summary(summary: "Summary") -> None:
     if summary.problems():  # in an unfinished run, orders and charges may only be waiting to be stored
         failed = sum(not result.passed for result in summary.techniques.values())
         print(
-            f"\nFAILED: {failed} of {len(summary.techniques)} techniques failed, {summary.orders - summary.ended} orders unfinished,\n"
+            f"\nFAILED: {failed} of {len(summary.techniques)} techniques failed, "
+            f"{summary.orders - summary.ended} orders unfinished,\n"
             f"{summary.duplicate_charges} of {summary.charges} charges not in the event log"
         )
     else:

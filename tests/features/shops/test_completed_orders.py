@@ -10,7 +10,6 @@ from orderwright.commands import AdjustStock, CancelOrder, CountStock, DismissIt
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Condition
 from tests.kit.fixtures.shops import any_storage
-from tests.kit.parameters import slow_after
 from tests.kit.reports import sales
 from tests.kit.shop.connected import STAFF
 
@@ -187,7 +186,6 @@ def test_the_answer_ships_a_parcel_and_a_backorder_despite_another_hold(connect)
     assert shop.fake.available("JUG") == 4
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_a_bundle_is_deducted_as_its_components_and_a_download_is_delivered(connect):
     shop = open_shop(connect)
@@ -199,7 +197,6 @@ def test_a_bundle_is_deducted_as_its_components_and_a_download_is_delivered(conn
     assert (shop.view(order).order.closed, on_hand(shop), shop.problems(order)) == ("delivered", 16, [])
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_a_counter_sale_that_was_deducted_without_follow_stock_is_not_imported_later(connect):
     shop = open_shop(connect, follow_stock=False)
@@ -210,7 +207,6 @@ def test_a_counter_sale_that_was_deducted_without_follow_stock_is_not_imported_l
     assert (shop.id(order), on_hand(shop), shop.problems()) == ("", 18, [])
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_a_counter_sale_reaches_the_sales_report(connect):
     shop = open_shop(connect)
@@ -220,7 +216,6 @@ def test_a_counter_sale_reaches_the_sales_report(connect):
     assert sales(shop.runtime.storage.store(), "total") == [(1990,)]
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_a_deducted_counter_sale_is_not_imported_when_staff_add_an_address(connect):
     shop = open_shop(connect, follow_stock=False)
@@ -235,7 +230,6 @@ def test_a_deducted_counter_sale_is_not_imported_when_staff_add_an_address(conne
     assert (shop.id(order), on_hand(shop), shop.problems()) == ("", 18, [])
 
 
-@pytest.mark.slow
 @only_woocommerce
 @pytest.mark.parametrize(("method", "owed_units"), [("stripe", 3), ("cod", 1)])
 def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(connect, method, owed_units):
@@ -559,7 +553,7 @@ def test_staff_record_an_added_unit_as_shipped_by_following_the_advice(connect_i
 
 
 @only_woocommerce
-@pytest.mark.parametrize("decision", slow_after(1, ["none", "release", "dismiss"]))
+@pytest.mark.parametrize("decision", ["none", "release", "dismiss"])
 def test_confirming_without_an_added_unit_leads_to_a_count(connect_in_memory, decision):
     shop = open_shop(connect_in_memory)
     order = complete_with_an_unpaid_cup(shop)
@@ -604,7 +598,6 @@ def test_an_earlier_cancellation_does_not_hide_an_added_unit(connect_in_memory):
     assert (shop.shipped(order)["CUP"], "1 x CUP" in request) == (2, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("sku", ["CUP", "SET"])
 @pytest.mark.parametrize("is_cancelled_first", [True, False])
 def test_a_cancelled_unit_that_the_completed_order_still_has_leads_to_one_count(connect, sku, is_cancelled_first):

@@ -98,7 +98,6 @@ def test_without_the_setting_the_shops_figure_is_overwritten_and_no_product_is_t
     assert (on_hand(shop, "CUP"), shop.fake.available("CUP"), on_hand(shop, "SCARF")) == (20, 20, 0)
 
 
-@pytest.mark.slow
 def test_a_sale_at_any_point_of_a_pass_is_not_taken_for_an_edit(shop):
     fake = shop.fake
     sold = 0
@@ -210,7 +209,6 @@ def test_a_doubtful_change_is_listed_and_the_shop_offers_the_lower_quantity(shop
     assert reason in doubts(shop)[0]
 
 
-@pytest.mark.slow
 def test_after_a_restore_a_difference_is_listed_until_the_product_is_counted(connect):
     shop = connect(**FOLLOW)
     backup = shop.back_up()
@@ -243,7 +241,6 @@ def test_the_units_that_a_restore_of_the_shop_puts_back_are_not_booked(connect):
     assert "may have been restored" in doubts(shop)[0]
 
 
-@pytest.mark.slow
 def test_a_figure_that_is_typed_into_a_bundle_asks_for_a_count_of_a_component(connect):
     shop = connect(**FOLLOW)
     shop.pipeline.client.set_bundle("SET", [BundleComponent(sku="CUP", quantity=2)])
@@ -285,7 +282,6 @@ def test_an_order_of_a_sold_out_product_is_imported_in_the_same_pass(shop):
     assert shop.view(shop.order({"CUP": 1})).order.backorders
 
 
-@pytest.mark.slow
 def test_the_item_for_a_sku_that_the_connector_does_not_take_offers_receive(connect):
     shop = connect(settings=STAFF)
     shop.fake.add_product("SCARF", stock=5)
@@ -293,7 +289,6 @@ def test_the_item_for_a_sku_that_the_connector_does_not_take_offers_receive(conn
     assert Button("receive_form", "Receive", {"warehouse": None, "sku": "SCARF"}) in buttons(item.actions)
 
 
-@pytest.mark.slow
 def test_a_product_has_the_shops_name_before_any_order_names_it(connect):
     shop = connect(**FOLLOW)
     shop.work()
@@ -302,7 +297,6 @@ def test_a_product_has_the_shops_name_before_any_order_names_it(connect):
     assert products.search(products.names(["CUP"])["CUP"], 5) == ["CUP"]
 
 
-@pytest.mark.slow
 def test_with_several_warehouses_a_setting_says_where_the_shops_stock_is(connect):
     settings = STAFF | {"warehouses": [{"id": "A"}, {"id": "B"}]}
     shop = connect(**FOLLOW | {"settings": settings})
@@ -347,7 +341,6 @@ def test_a_return_of_an_uncounted_product_can_be_restocked_and_leaves_it_uncount
     assert (shop.fake.stock_figure("CARD"), doubts(shop)) == (None, [])
 
 
-@pytest.mark.slow
 def test_a_bundle_with_an_uncounted_component_is_limited_by_the_others(connect):
     shop = connect(**FOLLOW)
     parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="CARD", quantity=1)]

@@ -62,7 +62,6 @@ def assert_reported(shop, expected):
         assert shop.fake.available(sku) == 20 - sum(units.get(sku, 0) for units in expected.values())
 
 
-@pytest.mark.slow
 @any_storage
 def test_a_size_change_on_either_side_or_both_is_reported(connect):
     shop = clothing_shop(connect)
@@ -82,7 +81,6 @@ def test_a_size_change_on_either_side_or_both_is_reported(connect):
     assert_reported(shop, {partly: {M: 1, L: 1}} | {order: {L: 2} for order in (in_shop, swapped, replaced, beside)})
 
 
-@pytest.mark.slow
 @only_woocommerce
 @any_storage
 def test_a_swap_that_settles_a_conflict_follows_the_shops_new_line(connect):
@@ -136,7 +134,6 @@ def earlier_release():
         yield
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_orders_that_were_imported_with_a_variant_as_personalization_finish(connect):
     shop = clothing_shop(connect)
@@ -207,7 +204,6 @@ def findings(shop):
     return list(check_shop(api, shop.connector.stock.saleable, options, settings, skus))
 
 
-@pytest.mark.slow
 @only_woocommerce
 @pytest.mark.parametrize("follow_stock", [False, True])
 def test_the_check_warns_if_typed_stock_is_overwritten(connect, follow_stock):
@@ -216,7 +212,6 @@ def test_the_check_warns_if_typed_stock_is_overwritten(connect, follow_stock):
     assert warnings == ([] if follow_stock else ["set follow_stock = true, or change stock only in Orderwright"])
 
 
-@pytest.mark.slow
 def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform):
     shop = connect(settings=STAFF)
     methods = tomllib.loads(Page("docs/how-to/connect-a-shop.md").blocks("toml")[1])["shops"]["main"][
@@ -252,7 +247,6 @@ def test_an_ambiguous_shipping_method_waits_until_it_is_mapped(connect, platform
     assert (shop.fake.reports(orders[0]), shop.fake.shipping_emails(orders[0])) == ([("", {"CUP": 1})], 0)
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_completing_an_order_in_the_shop_sends_no_note_without_a_tracking_number(connect):
     shop = connect(settings=STAFF | {"carrier_service": "manual"})
@@ -263,7 +257,6 @@ def test_completing_an_order_in_the_shop_sends_no_note_without_a_tracking_number
     assert (shop.fake.reports(order), shop.fake.shipping_emails(order)) == ([("", {"CUP": 2})], 0)
 
 
-@pytest.mark.slow
 @only_woocommerce
 def test_a_parcel_without_a_tracking_number_is_announced_if_goods_remain_to_ship(connect):
     shop = connect(settings=STAFF | {"carrier_service": "manual"})

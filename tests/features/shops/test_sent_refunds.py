@@ -6,7 +6,6 @@ from orderwright import commands as c
 from orderwright.application.shops import refund_requests
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.accounts import balance
-from tests.kit.parameters import slow_after
 from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES
 from tests.kit.shop.connected import STAFF
 
@@ -143,7 +142,6 @@ def test_a_second_debt_waits_for_the_outcome_of_the_first_refund(shop):
     assert (paid(shop, order), shop.problems()) == ([995, 995], [])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("outcome", GATEWAY_OUTCOMES)
 def test_only_a_confirmed_refund_counts_and_none_is_sent_again(shop, outcome):
     shop.fake.gateway = lambda: outcome
@@ -203,7 +201,6 @@ def test_no_refund_is_sent_unless_its_intent_is_known_to_be_stored(shop, monkeyp
     assert paid(shop, order) == []
 
 
-@pytest.mark.slow
 def test_a_refund_by_staff_before_any_request_of_the_pass_is_not_doubled(shop):
     """Staff refund just before the first request, the second one, and so on. The last is the refund itself."""
     for moment in range(1, 30):
@@ -227,9 +224,7 @@ def test_a_refund_by_staff_before_any_request_of_the_pass_is_not_doubled(shop):
     assert "so the customer may have been paid twice" in shop.problems(order)[0]
 
 
-@pytest.mark.parametrize(
-    "cause", slow_after(1, ["cancelled in the shop", "earlier refund", "older debt", "on hold", "transfer"])
-)
+@pytest.mark.parametrize("cause", ["cancelled in the shop", "earlier refund", "older debt", "on hold", "transfer"])
 def test_a_debt_that_staff_may_be_paying_is_left_to_them_for_good(shop, cause):
     order = shop.order({"CUP": 3}, method="bacs" if cause == "transfer" else "")
     if cause == "cancelled in the shop":
@@ -267,7 +262,6 @@ def test_the_item_names_the_goods_and_links_to_the_shop(connect_in_memory, platf
     assert "It is for 1 x TEA and the shipping;" in shop.items()[0].action
 
 
-@pytest.mark.slow
 def test_turning_the_setting_on_pays_only_new_debts(connect):
     shop = connect(settings=STAFF)
     seen = returned(shop)
@@ -283,7 +277,6 @@ def test_turning_the_setting_on_pays_only_new_debts(connect):
     assert {item.order_id for item in shop.items()} == {seen, unseen}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("outcome", ["pays", "pays_with_error"])
 def test_a_restore_from_before_the_request_does_not_repeat_it(connect, outcome):
     shop = connect(settings=STAFF, send_refunds=True)

@@ -256,7 +256,6 @@ def test_a_refund_of_one_unit_and_a_further_amount_holds_the_other_units(connect
     assert shop.view(order).order.holds
 
 
-@pytest.mark.slow
 def test_a_restock_of_a_shipped_unit_opens_a_return_and_changes_no_stock(connect):
     shop = connect(publish_stock=True)
     order = shop.order()

@@ -11,6 +11,7 @@ from tests.kit.servers.postgres import PostgresServer
 BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
 CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
 QUICK_TESTS = ("tests/unit/", "tests/features/")
+SHOP_TESTS = "tests/features/shops/"  # each one starts a fake shop
 LONG_TESTS = ("tests/faults/", "tests/features/", "tests/system/")
 
 
@@ -19,7 +20,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if not item.nodeid.startswith(QUICK_TESTS):
+    if not item.nodeid.startswith(QUICK_TESTS) or item.nodeid.startswith(SHOP_TESTS):
         item.add_marker("slow")
 
 

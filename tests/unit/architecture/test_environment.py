@@ -42,6 +42,7 @@ def test_no_quick_test_is_skipped_for_a_missing_package() -> None:
     assert [path for path in files if re.search(r"importorskip\(", path.read_text(encoding="utf-8"))] == []
 
 
+@pytest.mark.slow
 def test_no_module_is_loaded_under_two_names() -> None:
     """Aliases resolve to the same modules, even with the source directories on the import path.
 

@@ -18,7 +18,7 @@ LEAF_NODES = (ast.Constant, ast.Name, ast.expr_context, ast.arg, ast.alias)
 """These are most of the nodes, and no rule matches them."""
 PROVIDER_PACKAGES = {provider.name: provider.build.__module__.rpartition(".")[0] for provider in PROVIDERS}
 
-pytestmark = pytest.mark.xdist_group("single_owners")  # so that one process parses the source
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("single_owners")]  # so that one process parses the source
 
 
 @pytest.fixture(scope="module")

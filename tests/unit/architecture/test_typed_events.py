@@ -8,6 +8,8 @@ import pytest
 from orderwright.domain.event_types import EVENT_TYPES
 from tests.kit.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 PACKAGES = ("domain", "application", "infrastructure", "workers", "entrypoints")
 EVENTS = {event.__name__ for event in EVENT_TYPES.values()}
 

@@ -27,6 +27,8 @@ from orderwright.workers.intake.consumer import INTAKE_QUEUE, parse_message
 from tests.kit import stock_exports
 from tests.kit.corpus import VALID_ORDER
 
+pytestmark = pytest.mark.slow
+
 MOVEMENT = {
     "key": "A:auth:1",
     "operation": "authorize",

@@ -21,6 +21,8 @@ from tests.kit.corpus import document, encoded
 from tests.kit.intake_fakes import FakeDeadLetters, FakeWakeUps, FaultyStore, order
 from tests.kit.waiting import await_that
 
+pytestmark = pytest.mark.slow
+
 
 class IntakeSwitch:
     """A fake `intake_open` setting."""

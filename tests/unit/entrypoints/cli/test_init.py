@@ -20,6 +20,8 @@ from tests.kit.program import Program
 from tests.kit.servers.easypost import SENDER
 from tests.kit.terminal import answer_prompts, orderwright_command
 
+pytestmark = pytest.mark.slow
+
 OFFLINE = ("--payment-service", "stripe", "--carrier-service", "manual", "--warehouse-service", "manual")
 OFFLINE += ("--mail-service", "none", "--risk-service", "none")
 PROVIDERS = {
