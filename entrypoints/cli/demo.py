@@ -156,6 +156,8 @@ def _totals(summary: "Summary") -> Iterator[tuple[str, str]]:
     if exchanged or reshipped:
         submitted = summary.orders - exchanged - reshipped
         yield "", f"= {submitted} submitted + replacements for {exchanged} exchanged and {reshipped} reshipped"
+    if summary.techniques:
+        yield "", "simulated fraud, declined cards and customers cause cancellations"
     for kind in ("captured", "refunded"):
         for currency, amount in summary.ours[kind].items():
             at_gateway = major_units(summary.theirs[kind].get(currency, 0), currency)
@@ -163,8 +165,12 @@ def _totals(summary: "Summary") -> Iterator[tuple[str, str]]:
     for currency, amount in summary.sales.report.items():
         paid = major_units(summary.sales.payments[currency], currency)
         yield "net sales", f"{currency} {major_units(amount, currency):,} reported, {paid:,} paid by any method"
+    if summary.techniques:
+        yield "", "cards (charged per parcel), gift cards and a marketplace have paid"
     units = " + ".join(f"{summary.stock[name]:,} {name}" for name in ("shipped", "on hand"))
     yield "stock", f"{summary.stock['received']:,} units = {units} + {summary.stock['missed']:,} missing"
+    if summary.stock["missed"]:
+        yield "", "simulated pickers report missing units, and the shop restocks them"
     faults = sum(summary.faults.values())
     yield "time", f"{summary.ended} orders in {summary.seconds:.1f} s, with {faults} injected errors and lost responses"
 

@@ -21,6 +21,7 @@ from orderwright.application.intake.submit_file import SubmitSettings, submit_li
 from orderwright.application.intake.submit_report import SubmitReport
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound
 from orderwright.application.projections.order_stages import FINAL_STAGES
+from orderwright.application.queries.display_formatting import counted
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, Unavailable
@@ -331,7 +332,7 @@ class OrderFileDemo(DemoRun):
                 if not line.get("digital"):
                     demand[scenario.ROTTERDAM, encode_id(line["sku"])] += line["quantity"]
         self._display.echo(
-            f"created sample stock for your orders: {users.deliver(demand, 1):,} units of {len(demand)} SKUs"
+            f"created sample stock for your orders: {users.deliver(demand, 1):,} units of {counted(len(demand), 'SKU')}"
         )
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
