@@ -61,6 +61,7 @@ class ProviderTracker:
         self._read_at = -inf
         self._current: Mapping[str, Connection] = {}
         self._in_use: dict[str, Connection] = {}
+        self._settled: Mapping[str, Connection] | None = None  # the configured connections, once all are in use
         self._comparisons: dict[tuple[str, Connection], _Comparisons] = {}
 
     def invalidate(self) -> None:
@@ -73,6 +74,9 @@ class ProviderTracker:
         if self._read_at == -inf:
             self._read()
             self._store.make_due([Step.RECOVER])  # orders may wait for this worker's providers
+        if configured == self._settled:
+            return
+        self._settled = None
         self._current = {service: connection for service, connection in configured.items() if self._calls(service)}
         unknown = [item for item in self._current.items() if self._row(*item) is None]
         for service, connection in unknown:
@@ -86,6 +90,8 @@ class ProviderTracker:
                     before_change()
                 self._record_start(row)
                 self._in_use[service] = connection
+        if not unknown:
+            self._settled = configured
 
     def for_orders(self, views: Collection[OrderView]) -> Mapping[str, CurrentProvider]:
         """Return the providers by service, or nothing if neither they nor these orders have seen a change."""
@@ -129,6 +135,7 @@ class ProviderTracker:
 
     def _read(self) -> None:
         self._rows = self._store.all()
+        self._settled = None
         self._read_at = time.monotonic()
 
     def _calls(self, service: str) -> bool:
