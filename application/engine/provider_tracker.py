@@ -109,9 +109,12 @@ class ProviderTracker:
 
     def admit(self, request: outside.Request) -> None:
         """Raise `Unavailable` unless the request would reach the provider for which the worker has decided it."""
-        service = _service_of(request)
-        connection = self._comparison.probe.connections().get(service) if service else None
+        configured = self._comparison.probe.connections()
         only_compares = isinstance(request, outside.CompareProviders)
+        if configured == self._settled and not only_compares:
+            return
+        service = _service_of(request)
+        connection = configured.get(service)
         if connection is None or (connection == self._in_use.get(service) and not only_compares):
             return
         state = self._state(service, connection)

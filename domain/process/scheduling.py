@@ -88,11 +88,6 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     """
     if view.order.placed is None:
         return frozenset()
-    jobs = _all_jobs(view, policy)
-    return without_waiting_jobs(view, jobs) if view.process.providers.changes else jobs
-
-
-def _all_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     jobs = frozenset(
         (
             *_payment_jobs(view, policy),
@@ -114,16 +109,17 @@ def _all_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     recovery = view.process.recovery
     if recovery.requested_at:
         check = _job(view, Step.RECOVER, ordinal=recovery.checks + 1)
-        return frozenset([check, *(job for job in jobs if _stays_queued_during_recovery(view, job.key))])
-    if payment.needs_sync():
-        return frozenset([_sync_job(view), *(job for job in jobs if not _waits_for_sync(view, job.key))])
-    if _is_checkout_read_delayed(view, policy):
-        return jobs | {_sync_job(view)}
-    if policy.sync_payments:
-        jobs = jobs.union(_sync_while_picking(view))
-    if payment.synced_at and has_pending_refund(view):
-        return jobs | {_sync_job(view, due=payment.synced_at + PENDING_REFUND_RECHECK)}
-    return jobs
+        jobs = frozenset([check, *(job for job in jobs if _stays_queued_during_recovery(view, job.key))])
+    elif payment.needs_sync():
+        jobs = frozenset([_sync_job(view), *(job for job in jobs if not _waits_for_sync(view, job.key))])
+    elif _is_checkout_read_delayed(view, policy):
+        jobs |= {_sync_job(view)}
+    else:
+        if policy.sync_payments:
+            jobs = jobs.union(_sync_while_picking(view))
+        if payment.synced_at and has_pending_refund(view):
+            jobs |= {_sync_job(view, due=payment.synced_at + PENDING_REFUND_RECHECK)}
+    return without_waiting_jobs(view, jobs) if view.process.providers.changes else jobs
 
 
 def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozenset[DesiredJob]:
@@ -476,7 +472,8 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
 def _stops_parcels(view: OrderView) -> bool:
     order = view.order
     is_changing = order.cancelling or order.editing or order.is_incomplete() or owed_surplus(view)
-    return bool(order.holds or is_changing or waits_for(view, PAYMENT))
+    awaits_gateway = view.process.providers.changes and waits_for(view, PAYMENT)
+    return bool(order.holds or is_changing or awaits_gateway)
 
 
 def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredJob]:
