@@ -10,7 +10,7 @@ is foreign. In etcd, the lease owners take the place of the consumers. Both are 
 - Registrations name the running instance of the database, so they are void in a copy. After a restart or failover,
   the running members renew them. A member that cannot renew leaves, which frees the service for a restored database.
 - The registration of a killed process, or one from before a failover, may stand for a connection that is still open, or
-  hide a foreign member. A joining member waits until that is clear, and records no refusal.
+  hide a foreign member. A joining member or a writer waits until that is clear, and records no refusal.
 - An instance that has had a member is the owner, unless it is refused. Only the owner writes without a check.
 - An instance without a running member records its refusals, so that it does not take over while the other restarts:
 
@@ -41,6 +41,8 @@ from orderwright.infrastructure.postgres.queries import load
 TTL = timedelta(seconds=60)
 """Longer than RabbitMQ takes to close the connection of a failed host."""
 RENEW_INTERVAL_S = 5.0
+RETRY_INTERVAL_S = 0.5
+"""After a failed renewal. Other processes wait for the first renewal after a failover."""
 _SQL = load("ownership")
 
 CountMembers = Callable[[str], Mapping[str, int]]
@@ -54,6 +56,10 @@ class UsedByAnotherDatabase(StoreUnavailable):
         self.cause = cause
         self.fix = fix
         super().__init__(f"{cause}; {fix}")
+
+
+class UnconfirmedMembers(UsedByAnotherDatabase):
+    """Registrations explain all members, but only their renewal can show that this database is not a copy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,18 +95,13 @@ class Ownership:
 
     def verify(self, count: CountMembers) -> None:
         """Raise `UsedByAnotherDatabase` if a conflict lasts longer than registrations can lag. Writes nothing."""
-        backoff = Backoff(within_s=RENEW_INTERVAL_S + self.linger_s)
-        while not backoff.is_expired() and not self._claim(self.arguments())[1]:
-            with suppress(UsedByAnotherDatabase):
-                return self._check(count)
-            sleep(backoff.next_delay())
-        return self._check(count)
+        self._check_with_retries(count, UsedByAnotherDatabase)
 
     def require(self, count: CountMembers, *, wait: bool = False) -> bool:
         """Return whether this database is the owner. Raises `UsedByAnotherDatabase` if it must not even write."""
         is_owner, _ = self._claim(self.arguments())
         if not is_owner:
-            (self.verify if wait else self._check)(count)
+            self._check_with_retries(count, UsedByAnotherDatabase if wait else UnconfirmedMembers)
         return is_owner
 
     def take_over(self, count: CountMembers) -> None:
@@ -123,6 +124,14 @@ class Ownership:
         [(is_owner, is_refused)] = self.database.rows(_SQL["claim"], arguments)
         return is_owner and not is_refused, is_refused
 
+    def _check_with_retries(self, count: CountMembers, retry_on: type[UsedByAnotherDatabase]) -> None:
+        backoff = Backoff(within_s=RENEW_INTERVAL_S + self.linger_s)
+        while not backoff.is_expired() and not self._claim(self.arguments())[1]:
+            with suppress(retry_on):
+                return self._check(count)
+            sleep(backoff.next_delay())
+        return self._check(count)
+
     def _check(
         self, count: CountMembers, *, joining: Collection[str] | None = None, ignore_refusal: bool = False
     ) -> None:
@@ -143,12 +152,14 @@ class Ownership:
                 trusted.update(counts)
             if is_running and is_admitted:
                 in_use.update(counts.keys() & counted.keys())
+        if counted - trusted:
+            counted &= Counter(count(arguments["instance"]))  # a member may have left between the two reads
         conflicts = set(counted - trusted)
         if is_owner and joining is not None and (joining or in_use):
             conflicts &= set(joining) - in_use  # a stray consumer must not keep the owner from adding a process
         separate = f"give each database its own `{self.setting}`"
-        if conflicts:
-            if joining and not in_use and conflicts & set(counted - registered):
+        if conflicts & set(counted - registered):
+            if joining and not in_use:
                 self.database.execute(_SQL["refuse"], arguments)
             names = ", ".join(sorted(conflicts)[:3]) + (", ..." if len(conflicts) > 3 else "")
             raise UsedByAnotherDatabase(
@@ -159,6 +170,11 @@ class Ownership:
             raise UsedByAnotherDatabase(
                 f"another database was using {self.address}, and its processes may only be restarting",
                 fix=f"{separate}. If this database replaces the other one, run `orderwright broker setup --take-over`",
+            )
+        if conflicts:
+            raise UnconfirmedMembers(
+                f"processes that use {self.address} have not renewed their registration in this database",
+                fix=f"after a crash or failover, wait up to a minute. If this database is a copy, {separate}",
             )
 
 
@@ -206,6 +222,10 @@ class Member:
             cleanup.join(0.5)  # an unresponsive database must not delay the shutdown
 
     def _renew(self) -> None:
-        while not self._stopping.wait(RENEW_INTERVAL_S) and not self.must_leave:
-            with suppress(OrderwrightError, psycopg.Error):  # a lasting fault leads to `must_leave`
+        delay_s = RENEW_INTERVAL_S
+        while not self._stopping.wait(delay_s) and not self.must_leave:
+            try:
                 self.register(admitted=True)
+                delay_s = RENEW_INTERVAL_S
+            except (OrderwrightError, psycopg.Error):  # a lasting fault leads to `must_leave`
+                delay_s = RETRY_INTERVAL_S

@@ -89,7 +89,7 @@ def run(directory: Path, options: argparse.Namespace) -> bool:
             options.markdown.write_text(markdown(results), encoding="utf-8")
         settings_ok, report = drill.changes.verify()
         print_line(report)
-        return check_invariants(environment, options.orders) and settings_ok
+        return all([check_invariants(environment, options.orders), check_guards(environment), settings_ok])
 
 
 def describe_exits(environment: ClusterEnvironment, supervisor: Supervisor) -> str:
@@ -117,6 +117,18 @@ def check_invariants(environment: ClusterEnvironment, orders: int) -> bool:
     [(holds, dead_letters)] = shop.observer.query(INTERVENTIONS) or []
     print_line(f"{holds} holds, {dead_letters} dead letters")
     return verdict.valid is True and verdict.counts["closed"] == orders and holds == dead_letters == 0
+
+
+def check_guards(environment: ClusterEnvironment) -> bool:
+    """Return whether no process took a fault for a second database or another provider."""
+    alarms = [
+        f"{log.stem}: {entry}"
+        for log in sorted(environment.shop.folder.glob("*.log"))
+        for entry in log.read_text(encoding="utf-8").splitlines()
+        if "another database" in entry or "the provider has changed" in entry
+    ]
+    print_line("\n".join([f"{len(alarms)} reports of a second database or another provider", *alarms]))
+    return not alarms
 
 
 def select(faults: Sequence[Fault], kinds: Sequence[str], targets: Sequence[str]) -> list[Fault]:

@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres import migrate, ownership
 from orderwright.infrastructure.postgres.database import Database
-from orderwright.infrastructure.postgres.ownership import Ownership, UsedByAnotherDatabase
+from orderwright.infrastructure.postgres.ownership import Ownership, UnconfirmedMembers, UsedByAnotherDatabase
 from tests.kit.waiting import await_that
 
 
@@ -87,10 +87,37 @@ def test_a_dead_member_hides_no_consumer_and_causes_no_lasting_refusal(database,
     sessions = "SELECT 1 FROM service_members JOIN pg_stat_activity ON pid = backend_pid"
     await_that(lambda: not restarted.database.rows(sessions))
     restarted.database.execute(f"UPDATE service_members SET {change}")
-    assert not service.join(restarted)
+    with pytest.raises(UnconfirmedMembers), restarted.joining(["orders"], service.count):
+        pass
     assert restarted.database.rows("SELECT last_refused_at FROM service_claims") == [(None,)]
     service.consumers = 0
     assert service.join(restarted)
+
+
+def test_a_member_that_leaves_during_the_check_is_not_foreign(database, service):
+    claim = service.claim(database)
+    leaving = service.join(claim)
+
+    def count_and_leave(instance):
+        counted = service.count(instance)
+        service.consumers = 0
+        leaving.stop(has_unsubscribed=True)
+        return counted
+
+    with claim.joining(["orders"], count_and_leave) as member:
+        pass
+    member.stop(has_unsubscribed=True)
+    assert claim.database.rows("SELECT last_refused_at FROM service_claims") == [(None,)]
+
+
+def test_a_writer_waits_for_the_first_renewal_after_a_failover(database, service, monkeypatch):
+    monkeypatch.setattr(ownership, "RENEW_INTERVAL_S", 1)
+    claim = service.claim(database)
+    assert service.join(claim)
+    for table in ("service_members", "service_claims"):
+        claim.database.execute(f"UPDATE {table} SET instance = 'before the failover'")
+    claim.require(service.count)
+    await_that(lambda: claim.require(service.count))
 
 
 def test_a_former_owner_stays_refused_while_the_other_database_restarts(database, service):
