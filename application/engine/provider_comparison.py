@@ -3,6 +3,9 @@
 Names, URLs and keys prove nothing, so the worker asks the connection about each earlier provider's latest calls. If it
 knows one, it is that provider. The answer covers all orders, including those whose own idempotency keys have expired
 and those whose request never arrived. No request has a side effect.
+
+Releases up to 0.7.0 stored no connection, so the first one may or may not have made the calls in the log. It becomes
+provider 0 unless it denies calls that it would have to know, because an unchanged shop must upgrade without a person.
 """
 
 from collections import defaultdict
@@ -11,6 +14,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Protocol
 
+from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.order_views import read_histories, read_views, view_of
 from orderwright.application.ports.provider_connections import Connection, ConnectionStore, PastCall, ProviderProbe
 from orderwright.application.ports.store import EventStore, RecordedEvent
@@ -23,6 +27,9 @@ from orderwright.domain.process.core.providers import CARRIER, FIRST, PAYMENT, P
 from orderwright.domain.process.providers.waiting import pending_keys, picking_service
 from orderwright.domain.streams import fulfillment_number
 
+log = get_logger()
+
+UNRECORDED = Connection(fingerprint="", name="the service used before the upgrade")
 CALLS_PER_PROVIDER = 3
 """More than one, because staff may have entered a wrong reference for a call that they resolved."""
 
@@ -40,6 +47,10 @@ class ProviderComparison:
     probe: ProviderProbe
     policy: Policy
 
+    def can_check_first(self, service: str) -> bool:
+        """Return whether `run` could tell the service's first connection from an earlier one. It makes no request."""
+        return self.probe.keeps_records(service) and bool(self.connections.recent_orders(service, max_pages=1))
+
     def run(self, service: str, connection: Connection, order_ids: Collection[str]) -> set[int]:
         """Store the connection with its provider, and return the providers whose finished calls it does not know.
 
@@ -51,6 +62,8 @@ class ProviderComparison:
         calls = defaultdict[int, list[PastCall]](list)
         for number, call in self._calls(service, {*self.connections.recent_orders(service), *order_ids}):
             calls[providers.get(number, number)].append(call)
+        if not rows:
+            return self._add_first(service, connection, calls[FIRST])
         same = {number for number in calls.keys() - own if self._knows_any(service, calls[number], is_new=not own)}
         if self.probe.connections()[service] != connection:
             raise Unavailable("a credential changed while the worker compared the providers")
@@ -60,6 +73,28 @@ class ProviderComparison:
         else:
             self.connections.add(service, connection, same_as=same)
         return {number for number in calls.keys() - own - same if any(call.reference for call in calls[number])}
+
+    def _add_first(self, service: str, connection: Connection, calls: list[PastCall]) -> set[int]:
+        is_another = self._denies_latest(service, calls)
+        if is_another:  # another worker may have stored provider 0 in the meantime
+            self.connections.add(service, UNRECORDED, same_as=[FIRST])
+        self.connections.add(service, connection, same_as=())
+        return {FIRST} if is_another else set()
+
+    def _denies_latest(self, service: str, calls: list[PastCall]) -> bool:
+        """Return whether the connection knows none of the latest finished calls, although one cannot have expired.
+
+        The order's age limits that of the key. The call's time does not, because staff or recovery can record it late.
+        """
+        latest = sorted((call for call in calls if call.reference), reverse=True)[:CALLS_PER_PROVIDER]
+        views = read_views(self.store, list({call.order_id for call in latest}))
+        if all(self.policy.may_act_for(view.placed.placed_at, self.store.now()) <= timedelta(0) for view in views):
+            return False
+        try:
+            return not any(self.probe.knows(service, call, may_have_expired=True) for call in latest)
+        except Exception as error:  # noqa: BLE001 - a custom adapter can raise anything, with any text
+            log.warning("cannot check that the provider is unchanged", service=service, reason=type(error).__name__)
+            return False
 
     def _calls(self, service: str, order_ids: Iterable[str]) -> Iterator[tuple[int, PastCall]]:
         for order_id in order_ids:

@@ -80,7 +80,7 @@ class ProviderTracker:
         self._current = {service: connection for service, connection in configured.items() if self._calls(service)}
         unknown = [item for item in self._current.items() if self._row(*item) is None]
         for service, connection in unknown:
-            if not self._rows_of(service):  # the first provider has nothing to be compared with
+            if not (self._rows_of(service) or self._comparison.can_check_first(service)):
                 self._store.add(service, connection, same_as=())
                 self._read()
         self._compare([item for item in unknown if self._row(*item) is None])
@@ -223,6 +223,7 @@ class ProviderTracker:
                 self._start(service, connection)
         if awaited:
             wait(awaited, WAIT_S)
+            self._read()  # concurrent comparisons can finish their own reads in any order
 
     def _start(self, service: str, connection: Connection) -> Future[None]:
         state = self._state(service, connection)

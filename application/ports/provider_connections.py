@@ -58,8 +58,11 @@ class ConnectionStore(Protocol):
     def make_due(self, steps: Sequence[str]) -> None:
         """Make the queued jobs of these steps due now."""
 
-    def recent_orders(self, service: str) -> Sequence[str]:
-        """Return the orders that have called the service last, now and before each change of provider."""
+    def recent_orders(self, service: str, *, max_pages: int | None = None) -> Sequence[str]:
+        """Return the orders that have called the service last, now and before each change of provider.
+
+        `max_pages` limits the search, which otherwise reads the whole log for a service that was never called.
+        """
 
 
 class ProviderProbe(Protocol):
@@ -67,6 +70,9 @@ class ProviderProbe(Protocol):
 
     def connections(self) -> Mapping[str, Connection]:
         """Return the current connection of each service. It changes when a credential's file does."""
+
+    def keeps_records(self, service: str) -> bool:
+        """Return whether the service's adapter can be relied on to know its recent calls after a restart."""
 
     def knows(self, service: str, call: PastCall, *, may_have_expired: bool) -> bool:
         """Return whether the provider has executed the call. Raise if it gives no usable answer."""

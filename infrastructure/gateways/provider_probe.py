@@ -37,6 +37,7 @@ class GatewayProbe:
     def __init__(self, settings: Settings, router: GatewayRouter, statement: Statement | None) -> None:
         self._statement = statement
         self._reads_payments = settings.sync_payments or statement is None
+        self._syncs_payments = settings.sync_payments
         self._router = router
         sources = {PAYMENT: _source("payment", settings), CARRIER: _source("carrier", settings)}
         if router.warehouse:
@@ -55,6 +56,14 @@ class GatewayProbe:
         for service, source in self._from_files.items():
             connections[service] = _connection(source.choice, tuple(map(reload_secret, source.account)))
         return connections
+
+    def keeps_records(self, service: str) -> bool:
+        """A Python adapter may report every key as unknown, so it counts only if it must also read payments."""
+        choice = self._initial[service].name
+        if providers.is_import_path(choice):
+            is_in_process_fake = choice.startswith("orderwright.")
+            return service == PAYMENT and self._syncs_payments and not is_in_process_fake
+        return choice != "manual"
 
     def knows(self, service: str, call: PastCall, *, may_have_expired: bool) -> bool:
         """Look up the call's key. Only if that may have expired, accept the weaker evidence of its reference."""

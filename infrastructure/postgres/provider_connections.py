@@ -38,13 +38,13 @@ class PostgresProviderConnections:
     def make_due(self, steps: Collection[str], *, delay_s: float = 0.0) -> None:
         self._database.execute(_SQL["make_due"], {"steps": list(map(str, steps)), "delay_s": delay_s}, prepare=False)
 
-    def recent_orders(self, service: str) -> list[str]:
+    def recent_orders(self, service: str, *, max_pages: int | None = None) -> list[str]:
         kind, _, warehouse = service.partition(":")
         started, finished = _EVENTS[kind]
         streams: list[str] = []
         for (head,) in self._database.rows(_SQL["heads"], {"service": service}, prepare=False):
             streams += self._streams(started, warehouse, head)
-            pages = (self._streams(finished, warehouse, end) for end in range(head, 0, -PAGE_EVENTS))
+            pages = (self._streams(finished, warehouse, end) for end in range(head, 0, -PAGE_EVENTS)[:max_pages])
             streams += next(filter(None, pages), [])
         return list(map(require_order_id, streams))
 
