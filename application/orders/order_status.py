@@ -23,13 +23,13 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import LABEL_UNAVAILABLE
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
+from orderwright.domain.process.attention.provider_changes import provider_change_items
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.amount_due import expected_transfer
 from orderwright.domain.process.payments.refund_decisions import jobs_in_question
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
-from orderwright.domain.process.providers.attention import provider_change_items
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.returns import ReturnStatus

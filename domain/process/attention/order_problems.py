@@ -13,6 +13,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.accounts.capture_amounts import parcel_value
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
+from orderwright.domain.process.attention.provider_changes import provider_change_items
 from orderwright.domain.process.core.attention_item import (
     Action,
     ActionName,
@@ -35,7 +36,6 @@ from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.payments.refund_attention import deducted_refund_items
 from orderwright.domain.process.payments.shop_advice import shop_payment_items
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
-from orderwright.domain.process.providers.attention import provider_change_items
 from orderwright.domain.process.returns import attention as returns
 from orderwright.domain.process.returns import compensation_advice, shop_attention
 from orderwright.domain.process.shipping import attention as shipping

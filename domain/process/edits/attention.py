@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.outside import PROVIDER_CHANGED
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
@@ -31,6 +32,8 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
             advice += Text(" Unless it was already refunded, the ", due, f" paid for the edit {fate}.")
         elif surcharge and surcharge.void_failed:
             advice += Text(" Its authorization of ", due, " was not voided, so check it at the payment provider.")
+        elif surcharge and surcharge.code == PROVIDER_CHANGED:
+            advice += Text(" If the customer has paid ", due, " for the edit at the former gateway, pay it back there.")
         elif request.paid_by and not request.paid_later:  # the shop collected the money outside the gateway
             advice += Text(" Pay back the ", due, " that you have collected for the edit.")
             to_pay_back = view.money(request.due)

@@ -30,6 +30,7 @@ from orderwright.domain.process.core.providers import (
 )
 from orderwright.domain.process.providers import waiting
 from orderwright.domain.process.steps.definitions import DEFINITIONS
+from orderwright.domain.process.steps.manual_resolution import is_authorization
 
 _AT_ONCE = timedelta(0)
 _SHORT_WAIT = timedelta(seconds=5)
@@ -63,16 +64,20 @@ def explain_rejected_token(
 ) -> outside.Answer | Exception:
     """Return the response, or a decline that keeps the order open if the token may be that of the former gateway."""
     provider = context.providers.get(PAYMENT)
-    if key.step is not Step.AUTHORIZE or not (provider and provider.since):
+    if not (provider and provider.since and is_authorization(view, key)):
         return response
-    if view.placed.placed_at > provider.since + context.policy.authorization_life:  # until then, old checkouts arrive
+    is_for_edit = key.step is Step.SURCHARGE
+    received_at = view.order.edits[key.part - 1].request.at if is_for_edit else view.placed.placed_at
+    if received_at > provider.since + context.policy.authorization_life:  # until then, old checkouts arrive
         return response
-    if view.payment.references() or view.order.former_tokens:  # the order needs a new payment method
+    if not is_for_edit and (
+        view.payment.references() or view.order.former_tokens
+    ):  # the order needs a new payment method
         return (
             outside.PaymentDeclined(code="unknown_payment_method", hard=False) if is_unknown_id(response) else response
         )
     is_unknown = is_unknown_id(response)
-    if isinstance(response, outside.PaymentDeclined) and view.placed.placed_at < provider.since:
+    if isinstance(response, outside.PaymentDeclined) and received_at < provider.since:
         is_unknown = response.available is None and response.code != outside.MUST_ACT
     # With this code, staff check whether the customer has paid at the former gateway.
     return outside.PaymentDeclined(code=outside.PROVIDER_CHANGED, hard=False) if is_unknown else response
@@ -152,7 +157,8 @@ def _end_former_authorization(view: OrderView, key: JobKey, context: Context) ->
     """Replace an authorization that staff were asked to void, before goods leave under it."""
     payment = view.payment
     is_usable = payment.holds_money() and not payment.taken
-    if not (is_usable and waiting.is_left_behind(view, payment.reference) and waiting.sends_goods(view, key)):
+    can_goods_leave = key.step is Step.SHIP or waiting.sends_goods(view, key)  # a pick can outlast the wait
+    if not (is_usable and waiting.is_left_behind(view, payment.reference) and can_goods_leave):
         return None
     return StepResult(changes=on_payment(view, RecordExpiring(at=context.now)), again_after=_SHORT_WAIT)
 

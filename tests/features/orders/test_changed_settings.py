@@ -103,6 +103,31 @@ def test_a_capture_that_fails_because_one_capture_is_off_is_listed():
         assert "unpaid" in shop.items()
 
 
+def test_a_warehouse_is_removed_after_its_stock_is_transferred_and_its_parcels_have_shipped():
+    with closing(Shop.with_warehouses(STAFF, OTHER)) as shop:
+        shop.fill("staff", cup=6, pot=2)
+        shop.submit()
+        for sku, quantity in {"cup": 3, "pot": 1}.items():
+            shop.do(c.TransferStock("staff", sku, quantity, destination="other", delivery="T-1"))
+            shop.do(c.ReceiveStock("other", sku, quantity, delivery="T-1"))
+        shop.ship()
+        shop.configure(OTHER)
+        shop.submit("o2")
+        assert shop.parcels("o2") == [("other", {1: 3, 2: 1})]
+        assert (shop.stock("cup", "staff").on_hand, shop.violations()) == (0, [])
+
+
+def test_a_count_corrects_the_stock_of_a_warehouse_that_starts_to_track_it():
+    with closing(Shop.with_warehouses(STAFF | UNTRACKED)) as shop:
+        shop.submit()
+        shop.configure(STAFF)
+        shop.fill("staff", cup=5)
+        shop.ship()
+        assert shop.stock("cup", "staff").available() == 5
+        shop.do(c.CountStock("staff", "cup", 2))
+        assert (shop.stock("cup", "staff").available(), shop.violations()) == (2, [])
+
+
 def configure(shop, values):
     shop.configure(*values["warehouses"], **{name: value for name, value in values.items() if name != "warehouses"})
 

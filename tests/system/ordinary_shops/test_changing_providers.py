@@ -8,12 +8,14 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.order_views import read_views
+from orderwright.commands import EditOrder, NewLine
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
 from tests.kit.servers import examplepay
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.simulator import Simulator
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
+from tests.kit.servers.woocommerce import FakeWooCommerce
 
 CHECK, DISMISS, MERGE = (
     block.replace("orderwright ", "")
@@ -51,6 +53,11 @@ class Team:
         lines = [{"sku": sku, "quantity": 1, "amount": 1000} for sku in skus]
         Path("order.json").write_text(json.dumps(order_document(order_id, *lines, shipping=0, **fields)))
         self.run("submit order.json")
+
+    def add_cup(self, token):
+        edit = EditOrder("A-1", add=[NewLine(sku="CUP", quantity=1, amount=1000)], payment=token)
+        self.shop.runtime.handler().execute(edit, actor="staff")
+        self.settle()
 
     def restock(self):
         self.run("stock receive MAIN POT 10 --delivery d2")
@@ -580,3 +587,138 @@ def test_a_pick_resumes_when_its_removed_service_is_back(team):
     assert team.waits()
     team.deploy(warehouse_service=team.old.url)
     assert team.items() == []
+
+
+# --- together with other features ---
+
+
+@pytest.mark.parametrize("answer", ["--did-not-happen", "--happened --reference R1"])
+def test_a_return_label_with_an_unknown_outcome_is_not_bought_twice(automatic, answer):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.old.behave(faults_of={"label": LOST_RESPONSE, **NO_LOOKUPS})
+    team.run("returns create A-1 --all --label")
+    team.deploy(carrier_service=team.new.url)
+    assert ("A-1", "provider_change") in team.items()
+    team.dismiss()
+    assert keys(team.new, "requests") == []
+    team.resolve(answer)
+    assert len(keys(team.new, "labels")) == (answer == "--did-not-happen")
+    assert team.items() == []
+
+
+@pytest.mark.parametrize("is_captured", [False, True])
+def test_an_edits_capture_with_an_unknown_outcome_is_not_repeated_elsewhere(automatic, is_captured):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.old.behave(faults_of={"capture": LOST_RESPONSE, **NO_LOOKUPS})
+    team.add_cup("tok_second")
+    team.deploy(payment_service=team.new.url)
+    team.dismiss()
+    team.resolve("--happened --reference cap_1" if is_captured else "--did-not-happen")
+    team.restock()
+    assert keys(team.new, "requests") == keys(team.old, "scans") == []
+    team.run(DISMISS.replace("provider-1", "provider-2"))
+    team.settle()
+    assert team.view().order.closed == "delivered"
+    assert team.view().order.edits[0].status == ("applied" if is_captured else "refused")
+    assert team.new.summary()["captured"] == {"EUR": 1000}
+
+
+def test_an_edit_that_was_paid_at_the_former_account_is_refused_and_listed(automatic, accounts):
+    team = automatic
+    first, second = accounts
+    team.deploy(payment_service="stripe", stripe_url=first.url, stripe_secret_key=SECRET_KEY)
+    team.order("A-1", "POT", token=first.paid())
+    team.deploy(stripe_url=second.url)
+    team.add_cup(first.paid())
+    team.dismiss()
+    assert team.items() == [("A-1", "edit")]
+    [item] = [item for item in team.shop.open_items() if item.kind == "edit"]
+    assert "EUR 10.00" in item.action
+
+
+@pytest.mark.parametrize("way_out", ["change back", "dismiss"])
+def test_a_customer_can_be_erased_once_the_wait_has_ended(automatic, way_out):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "POT")
+    team.deploy(payment_service=team.new.url)
+    team.run("orders cancel A-1")
+    team.run("customers erase c1 --reason requested --yes", code=3)
+    if way_out == "dismiss":
+        team.dismiss()
+    else:
+        team.deploy(payment_service=team.old.url)
+    assert team.view().order.closed
+    team.run("customers erase c1 --reason requested --yes")
+    assert (len(keys(team.old, "voids")), keys(team.new, "requests")) == (way_out == "change back", [])
+
+
+@pytest.mark.parametrize("is_same", [False, True])
+def test_a_gateway_is_recognized_by_the_payment_of_an_erased_customer(automatic, is_same):
+    team = automatic
+    team.deploy()
+    team.order("A-1", "CUP")
+    team.run("customers erase c1 --reason requested --yes")
+    team.deploy(payment_service=other_name(team.old) if is_same else team.new.url)
+    team.run("payments refund A-1 --all")
+    team.settle()
+    assert (len(keys(team.old, "refunds")), keys(team.new, "requests")) == (is_same, [])
+    assert (("A-1", "money_owed") in team.items()) != is_same
+
+
+@pytest.mark.parametrize("has_gateway", [False, True])
+def test_an_order_that_a_connected_shop_has_charged_does_not_wait_for_a_gateway(team, has_gateway):
+    with closing(FakeWooCommerce()) as store:
+        store.add_product("POT", price=1000, stock=10)
+        team.deploy(payment_service=team.old.url if has_gateway else "none")
+        order = import_order(team, store, "POT")
+        team.deploy(payment_service=team.new.url, carrier_service=team.new.url)
+        team.restock()
+        [parcel] = team.shop.rows("parcels list")
+        team.run(f"parcels shipped {parcel['order_id']}")
+        team.run("shops sync main")
+        assert (len(store.reports(order)), team.items()) == (1, [])
+        assert keys(team.old, "authorizations") == keys(team.new, "authorizations") == []
+
+
+def test_a_connected_shops_cancellation_stops_a_parcel_with_a_former_carriers_label(team):
+    with closing(FakeWooCommerce()) as store:
+        store.add_product("CUP", price=1000, stock=10)
+        team.deploy()
+        order = import_order(team, store, "CUP")
+        [parcel] = team.shop.rows("parcels list")
+        team.deploy(carrier_service=team.new.url)
+        store.advance(60)
+        store.cancel(order)
+        team.run("shops sync main")
+        assert team.shop.rows("parcels list") == []
+        team.run(DISMISS.replace("A-1", parcel["order_id"]))
+        team.settle()
+        assert team.view(parcel["order_id"]).order.closed
+        assert keys(team.new, "requests") == []
+
+
+@pytest.mark.parametrize("is_cancelled_first", [False, True])
+def test_the_order_of_a_removed_shop_stays_on_the_pick_list_unless_it_was_cancelled_first(team, is_cancelled_first):
+    with closing(FakeWooCommerce()) as store:
+        store.add_product("CUP", price=1000, stock=10)
+        team.deploy()
+        order = import_order(team, store, "CUP")
+        store.advance(60)
+        store.cancel(order)
+        if is_cancelled_first:
+            team.run("shops sync main")
+        team.deploy(shops="{}")
+        team.run("shops disconnect main")
+        assert len(team.shop.rows("parcels list")) == (0 if is_cancelled_first else 1)
+
+
+def import_order(team, store, sku):
+    team.configure(shops=json.dumps({"main": store.settings()}))
+    order = store.checkout({sku: 1})
+    team.run(f"shops sync main --since {store.now - timedelta(days=1):%Y-%m-%d}")
+    return order

@@ -174,6 +174,21 @@ def test_another_location_holds_open_orders_until_it_is_changed_back(connect):
         assert on_hand(shop, "CUP", "TEA") == [20, 20]
 
 
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_location_changes_without_a_hold_after_its_orders_have_shipped(connect):
+    shop = connect(settings=STAFF, location="61", follow_stock=True)
+    shop.fake.locations[62] = "Store"
+    order = shop.order({"CUP": 2})
+    shop.ship(order, tracking="T1")
+    follow(shop)
+    restart(shop, location="62")
+    shop.sync(since=shop.start)
+    follow(shop)
+    shop.pipeline.client.execute(c.CountStock("MAIN", "CUP", 17))
+    follow(shop)
+    assert (on_hand(shop, "CUP"), len(shop.fake.reports(order)), shop.problems(order)) == ([17], 1, [])
+
+
 @woocommerce
 def test_wrong_credentials_only_delay_a_report(shop):
     order = shop.order()

@@ -59,6 +59,15 @@ def test_a_second_database_forwards_nothing(application, start, database, copy):
     assert second_process.forward_batch() == 1
 
 
+def test_doctor_counts_the_pending_orders_until_the_outbox_can_be_replaced(application, start, database):
+    runtime, forwarder = start(database)
+    submit(application, "o1")
+    [before] = doctor._outbox(runtime.storage)
+    forwarder.forward_batch()
+    [after] = doctor._outbox(runtime.storage)
+    assert (before.why, after.why) == ("pending orders: 1", "pending orders: 0")
+
+
 def stop(runtime, application):
     runtime.__exit__(None, None, None)
     locks = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND objid = 'orderwright_outbox'::regclass"

@@ -2,10 +2,14 @@
 
 from collections.abc import Iterator
 
+from orderwright.domain.process.accounts.capture_amounts import parcel_value
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.providers import CARRIER, PAYMENT, describe_service
 from orderwright.domain.process.providers.waiting import awaited_services, has_pending_refund, pending_keys, references
+from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.text import Text
+from orderwright.domain.values import Money
 
 
 def provider_change_items(view: OrderView) -> Iterator[Item]:
@@ -20,7 +24,9 @@ def provider_change_items(view: OrderView) -> Iterator[Item]:
             tag=f"{subject} at a former provider",
             problem=f"The order's {named} is at {change.former}, but the {describe_service(service)} is now "
             f"{change.current}",
-            action=f"The order continues if an administrator changes back to the former provider. {_way_out(view, service)}",
+            action=Text(
+                "The order continues if an administrator changes back to the former provider. ", _way_out(view, service)
+            ),
             actions=(dismiss_action(view, key),),
         )
 
@@ -32,7 +38,7 @@ def _way_out(view: OrderView, service: str) -> str:
             "this item, and record the answer at the order's failed step."
         )
     if service == PAYMENT:
-        advice = _payment_way_out(view)
+        advice: str = Text(_payment_way_out(view), *_edit_payment_advice(view))
         if has_pending_refund(view):
             advice += " First make sure that the pending refund has arrived, because nothing checks it afterward."
         if any(parcel.picking and parcel.pick for parcel in view.fulfillments.values()):
@@ -49,6 +55,23 @@ def _way_out(view: OrderView, service: str) -> str:
     )
 
 
+def _edit_payment_advice(view: OrderView) -> Iterator[str]:
+    """Name the payments of edits, because the advice for the order's own payment does not apply to them."""
+    for number, surcharge in view.payment.surcharges.items():
+        payment = f"the payment of edit {number} ({surcharge.reference})"
+        if surcharge.status == "captured":
+            yield f" Do not refund {payment}, because the order still counts it."
+        elif not surcharge.is_settled():
+            yield f" Void {payment}, because that edit will not be applied."
+
+
+def _unpaid_amount(view: OrderView) -> Money:
+    """Return what the shipped parcels still cost. The payment of an edit may have paid for a part of them."""
+    unpaid = [fulfillment_number(parcel) for parcel in view.handed_over() if not view.payment.is_paid(parcel)]
+    amounts = [parcel_value(view, number, after=unpaid[:index]).amount for index, number in enumerate(unpaid)]
+    return view.money(sum(amounts))
+
+
 def _payment_way_out(view: OrderView) -> str:
     payment = view.payment
     if not (payment.remainder() or payment.unused or view.has_unshipped_goods()):
@@ -59,9 +82,11 @@ def _payment_way_out(view: OrderView) -> str:
             "remaining goods then ship without a new charge, and any refund is listed as money owed."
         )
     if view.has_unpaid_shipment():
-        advice = (
-            "Otherwise, capture only the value of the shipped goods at the former provider, and void the rest. Then "
-            "dismiss this item, and record that amount as paid elsewhere."
+        advice: str = Text(
+            "Otherwise, capture only ",
+            _unpaid_amount(view),
+            " for the shipped goods at the former provider, and void the rest. Then dismiss this item, and "
+            "record that amount as paid elsewhere.",
         )
     else:
         advice = (
