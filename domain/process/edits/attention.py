@@ -33,7 +33,7 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         elif surcharge and surcharge.void_failed:
             advice += Text(" Its authorization of ", due, " was not voided, so check it at the payment provider.")
         elif surcharge and surcharge.code == PROVIDER_CHANGED:
-            advice += Text(" If the customer has paid ", due, " for the edit at the former gateway, pay it back there.")
+            advice += Text(" If the customer has paid ", due, " for the edit at the former provider, pay it back.")
         elif request.paid_by and not request.paid_later:  # the shop collected the money outside the gateway
             advice += Text(" Pay back the ", due, " that you have collected for the edit.")
             to_pay_back = view.money(request.due)
