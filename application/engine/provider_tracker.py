@@ -160,7 +160,6 @@ class ProviderTracker:
             return
         is_change = latest.provider != row.provider
         if is_change:
-            log.warning("the provider has changed", service=row.service, name=row.name)
             self._store.make_due(WATCHING_STEPS)
         self._store.record_start(row.service, row.fingerprint, is_change=is_change)
         self._read()
@@ -239,6 +238,8 @@ class ProviderTracker:
     def _run(self, service: str, connection: Connection, done: Future[None]) -> None:
         state = self._state(service, connection)
         undecided = state.undecided
+        is_new = self._row(service, connection) is None
+        latest = rows[-1].provider if (rows := self._rows_of(service)) else FIRST
         try:
             certain = self._comparison.run(service, connection, undecided.values())
             self._read()
@@ -248,6 +249,8 @@ class ProviderTracker:
             state.error = f"cannot ask {connection.name} whether it is the former provider: {cause}"
             log.warning("cannot compare the providers", service=service, reason=state.error, throttle=True)
         else:
+            if is_new and latest in certain:
+                log.warning("the provider has changed", service=service, name=connection.name)
             others = dict.fromkeys(undecided, time.monotonic() + UNCERTAIN_S)
             others |= {row.number: inf for row in self._rows_of(service) if row.provider in certain}
             state.others = state.others | others

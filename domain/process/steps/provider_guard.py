@@ -70,9 +70,8 @@ def explain_rejected_token(
     received_at = view.order.edits[key.part - 1].request.at if is_for_edit else view.placed.placed_at
     if received_at > provider.since + context.policy.authorization_life:  # until then, old checkouts arrive
         return response
-    if not is_for_edit and (
-        view.payment.references() or view.order.former_tokens
-    ):  # the order needs a new payment method
+    needs_new_method = view.payment.references() or view.order.former_tokens
+    if needs_new_method and not is_for_edit:
         return (
             outside.PaymentDeclined(code="unknown_payment_method", hard=False) if is_unknown_id(response) else response
         )
