@@ -55,7 +55,9 @@ def _normalize_value(name: str, value: object) -> object:
 
 
 def _is_empty(name: str, value: object) -> bool:
-    """Return whether the value is null, blank, or an address whose fields are all empty."""
+    """Return whether the value is null, blank, `[]` in place of an object, or an address with only empty fields."""
+    if value == []:  # PHP encodes an empty map as an empty list
+        return name in ("fields", "ship_to", "bill_to", "payment")
     if isinstance(value, dict) and name in ("ship_to", "bill_to"):
         return all(_is_empty(line, text) for line, text in value.items())
     return value is None or (isinstance(value, str) and not _visible(value).strip())

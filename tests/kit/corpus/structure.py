@@ -109,4 +109,6 @@ STRUCTURE: list[Case] = [
         accepted(f"S5 {field} may be null", with_raw_json(field, "null"))
         for field in ("note", "ship_to.region", "lines[0].name")
     ),
+    *(accepted(f"S5 {field} is PHP's empty map", with_raw_json(field, "[]")) for field in ("fields", "bill_to")),
+    refused("S5 fields is a list of texts", with_raw_json("fields", '["gift"]'), "fields"),
 ]

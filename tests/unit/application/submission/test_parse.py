@@ -321,3 +321,10 @@ def test_line_id_is_stored_but_does_not_make_a_different_order() -> None:
     order = parse_order(encoded(with_field("lines[0].line_id", "gid://shop/LineItem/7")))
     assert to_placed(order, NOW).lines[0].line_id == "gid://shop/LineItem/7"
     assert content_hash(order) == content_hash(parse_order(encoded(VALID_ORDER)))
+
+
+@pytest.mark.parametrize("field", ["fields", "ship_to", "bill_to", "payment"])
+def test_an_empty_map_from_php_counts_as_absent(field: str) -> None:
+    order = document(service="pick-up", settled=[{"by": "Gift card", "amount": VALID_ORDER["total"]}])
+    absent = {name: value for name, value in order.items() if name != field}
+    assert parse_order(encoded(absent | {field: []})) == parse_order(encoded(absent))
