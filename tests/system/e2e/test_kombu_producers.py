@@ -93,6 +93,19 @@ def test_a_direct_reply_counts_only_while_its_producer_is_connected(program, pro
     assert [json.loads(reply.body)["order_id"] for reply in replies] == ["WAITING"]
 
 
+@only_rabbitmq
+def test_a_producer_with_a_timestamp_header_in_milliseconds_gets_its_reply(program, producer, url, monkeypatch):
+    replies = []
+    producer.channel.basic_consume(DIRECT_REPLY, no_ack=True, callback=replies.append)
+    with monkeypatch.context() as patch:
+        patch.setattr("calendar.timegm", lambda _time: 1_800_000_000_000)  # py-amqp encodes a datetime with it
+        headers = {"sent": datetime.now(UTC)}
+        producer.publish(document(order_id="NODE"), headers=headers, reply_to=DIRECT_REPLY, correlation_id="7")
+    with program.running("intake"):
+        producer.connection.drain_events(timeout=30)
+    assert [(reply.correlation_id, json.loads(reply.body)["order_id"]) for reply in replies] == [("7", "NODE")]
+
+
 def test_the_queue_and_the_client_accept_the_same_python_values(program, producer, url, database):
     order = document(order_id=uuid4(), customer_id=uuid4(), ordered_at=datetime.now(UTC), not_before=date(2020, 1, 2))
     producer.publish(order)
