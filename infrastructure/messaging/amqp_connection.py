@@ -72,14 +72,14 @@ class Connection(pyamqp.Connection):
     """A connection that records why RabbitMQ blocks it. py-amqp does not parse that reason."""
 
     Channel = Channel
-    _METHODS = pyamqp.Connection._METHODS | {spec.Connection.Blocked: spec.method(spec.Connection.Blocked, "s")}  # noqa: SLF001
     blocked_reason: str | None = None
 
-    def _on_blocked(self, reason: str) -> None:
-        self.blocked_reason = reason
-
-    def _on_unblocked(self) -> None:
-        self.blocked_reason = None
+    def on_inbound_method(self, channel_id: int, method_sig: Untyped, payload: bytes, content: Untyped) -> Untyped:
+        if method_sig == spec.Connection.Blocked:
+            self.blocked_reason = bytes(payload[5:]).decode(errors="replace")  # after the method ID and a length byte
+        elif method_sig == spec.Connection.Unblocked:
+            self.blocked_reason = None
+        return super().on_inbound_method(channel_id, method_sig, payload, content)
 
 
 class Transport(pyamqp.Transport):
