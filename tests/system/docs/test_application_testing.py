@@ -18,6 +18,7 @@ DECLINED_PAYMENT_TEST = """
 def test_a_declined_payment_cancels_the_order(orderwright_pipeline):
     orderwright_pipeline.configure_services(hard_decline_share=1)
     orderwright_pipeline.client.submit(ORDER)
+    assert await_payment("SHOP-1", timeout=0.1) == ("pending", None)
     orderwright_pipeline.run_until_idle()
     assert orderwright_pipeline.client.get_order("SHOP-1").outcome == "cancelled"
 """
@@ -46,9 +47,9 @@ def test_the_guides_tests_pass_in_a_new_project(tmp_path):
     guide = Page("docs/how-to/python-client.md")
     guide.write_files(tmp_path)
     RULES.write_files(tmp_path)
-    first, *_, test, settings = guide.blocks("python")
-    order = first[first.index("ORDER = ") : first.index("client = ")]
-    tests = order + test + DECLINED_PAYMENT_TEST
+    first, checkout, *_, test, checkout_test, settings = guide.blocks("python")
+    application = first[: first.index("client.submit")] + checkout
+    tests = application + test + checkout_test + DECLINED_PAYMENT_TEST
     (tmp_path / "test_checkout.py").write_text(tests, encoding="utf-8")
     (tmp_path / "test_with_settings.py").write_text(f"import pytest\n{tests}{settings}", encoding="utf-8")
     result = subprocess.run(
@@ -60,7 +61,7 @@ def test_the_guides_tests_pass_in_a_new_project(tmp_path):
         timeout=120,
         check=False,
     )
-    assert (result.returncode, "4 passed" in result.stdout) == (0, True), result.stdout + result.stderr
+    assert (result.returncode, "6 passed" in result.stdout) == (0, True), result.stdout + result.stderr
 
 
 def test_the_applications_client_sees_each_stage_despite_service_errors(pipeline):

@@ -35,7 +35,7 @@ TESTED = {
     "docs/how-to/manage-orders.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
     "docs/how-to/python-client.md": (
-        7,
+        8,
         "system/docs/test_python_client.py",
         "system/docs/test_checkout.py",
         "system/applications/test_fastapi.py",
