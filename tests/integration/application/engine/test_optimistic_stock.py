@@ -1,15 +1,19 @@
 """Test on PostgreSQL what happens between a worker's decision on its cached stock and its stock lock."""
 
 from contextlib import contextmanager
+from datetime import timedelta
 
 import pytest
 
 from orderwright import commands as c
 from orderwright.application.engine import batch_processor
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.domain.bundles import BundleLine, Component
-from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.errors import StoreUnavailable, Unavailable
 from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.outside import HandOverParcel
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from tests.kit.orders import CUPS, POT
 from tests.kit.shop.pipeline import drive
@@ -170,3 +174,32 @@ def test_a_failure_before_the_lock_leaves_no_allocation(shop, locks, error):
     assert shop.stock().allocated == 0
     drive(shop, lambda: shop.closed("o1"), worker, wake_ready_jobs=True)
     assert (shop.stock().on_hand, shop.stock().allocated, shop.world.captures()) == (3, 0, {"o1+1": 1})
+
+
+def test_a_failed_call_spends_the_retry_budget_once_although_the_stock_changes(shop, locks):
+    """One parcel's handover fails in the batch that deducts the stock of the other parcel."""
+
+    def receive_stock():
+        shop.receive("cup", 3, "north")
+        shop.receive("pot", 1, "south")
+
+    receive_stock()
+    shop.place_lines("o1", CUPS, POT)
+    shop.world.faults[HandOverParcel].append(Unavailable("the carrier is down"))
+    shop.world.after_call[HandOverParcel] = lambda: locks.before_next.append(receive_stock)
+    retry = RetryTable(default=RetryPolicy(attempts=3, base_s=0.001, cap_s=60))
+    warehouses = (Warehouse(id="north"), Warehouse(id="south"))
+    shop.wake(shop.worker(warehouses=warehouses, retry=retry, retry_share=0, retry_floor=1), "o1")
+    drive(shop, lambda: locks.decided_inside)
+    [failed] = [job for job in shop.store.runs() if job.last_error]
+    assert failed.due_at < shop.store.now() + timedelta(seconds=1)  # a retry over the budget waits for 10 s or more
+
+
+def test_a_step_that_releases_units_runs_again_after_a_competing_allocation(shop, locks):
+    shop.receive("cup", 6)
+    plan(shop, "o1")
+    shop.handler.execute(c.CancelOrder("o1"), actor="staff")
+    locks.before_next.append(lambda: plan(shop, "rival"))
+    drive(shop, lambda: shop.closed("o1"), shop.worker(), wake_ready_jobs=True)
+    assert locks.decided_inside == ["o1"]
+    assert "o1+1" not in shop.stock().allocations

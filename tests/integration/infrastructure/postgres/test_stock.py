@@ -69,3 +69,15 @@ def test_recently_read_stock_is_refreshed_only_under_lock(
     now[0] += 2 * FRESH_FOR
     cache.read([CUPS])
     assert read_from == [0, 3]
+
+
+def test_committed_stock_without_open_orders_gets_its_snapshot(store: PostgresStore) -> None:
+    now = store.now()
+    cache = StockCache(store.stock, lambda: now)
+    cache.read([CUPS])
+    events = [TEN_RECEIVED] * 100
+    cache.book([CUPS]).apply(CUPS, events)
+    state = append_stock_events(store, CUPS, *events)
+    cache.mark_committed([CUPS])
+    cache.read([CUPS])
+    assert store.stock.snapshots([CUPS]) == {CUPS: (state, 100)}

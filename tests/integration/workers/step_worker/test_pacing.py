@@ -1,12 +1,16 @@
 """When a worker lets its next batch fill. The loop's clock stands still, as on an infinitely fast machine."""
 
+from datetime import timedelta
 from functools import partial
+from unittest.mock import Mock, call
 
 import pytest
 
 from orderwright.workers.step_worker import worker as worker_module
 from orderwright.workers.step_worker.dependencies import Dependencies
-from tests.kit.shop.pipeline import step_once
+from orderwright.workers.step_worker.loop import BATCH_INTERVAL_S
+from tests.kit.shop.pipeline import running_workers, step_once
+from tests.kit.waiting import await_that
 
 
 @pytest.fixture(autouse=True)
@@ -39,3 +43,12 @@ def test_a_lone_order_never_waits(shop):
 def test_a_worker_under_load_pauses_only_once_its_backlog_is_gone(shop, limit):
     iterations = process(shop, 60, **limit)
     assert {unstarted for pause_s, unstarted in iterations if pause_s} == {0}
+
+
+def test_a_running_worker_waits_for_the_pause_that_its_load_requires(shop, monkeypatch):
+    process(shop, 60, stuck_after=timedelta.max)  # the watchdog reads the real clock
+    [worker] = shop.workers
+    wait = Mock(wraps=worker._stop.wait)
+    monkeypatch.setattr(worker._stop, "wait", wait)
+    with running_workers(worker):
+        await_that(lambda: call(BATCH_INTERVAL_S) in wait.call_args_list, within_s=10)
