@@ -2,11 +2,11 @@
 
 import logging
 import sys
-import threading
 from collections.abc import Iterator
 from contextlib import suppress
 from contextvars import ContextVar
-from logging.handlers import QueueListener
+from copy import copy
+from logging.handlers import QueueHandler
 
 from orderwright.application.diagnostics.log_fields import Entry
 
@@ -32,7 +32,7 @@ def make_record(logger: logging.Logger, level: int, entry: Entry) -> logging.Log
 
 
 def send_to_trackers(level: int, entry: Entry) -> None:
-    """Pass an entry that is already in the process's log to every handler that would not print it there again."""
+    """Pass an entry that is already in the process's log to every handler except those of the console."""
     token = is_reporting.set(True)
     with suppress(Exception):  # the shop's record factory or filter can fail
         logger = logging.getLogger(LOGGER_NAME)
@@ -43,12 +43,12 @@ def send_to_trackers(level: int, entry: Entry) -> None:
 
 
 def handlers_for(record: logging.LogRecord) -> Iterator[logging.Handler]:
-    """Yield the handlers to which `logging` passes the record. The handlers behind a queue replace its own."""
+    """Yield the handlers to which `logging` passes the record."""
     logger: logging.Logger | None = logging.getLogger(record.name)
     while logger:
         for handler in tuple(logger.handlers):
             if record.levelno >= handler.level:
-                yield from _behind_queue(handler, record)
+                yield handler
         logger = logger.parent if logger.propagate else None
 
 
@@ -69,18 +69,11 @@ def _call_trackers(record: logging.LogRecord) -> None:
     for handler in handlers_for(record):
         if not is_console(handler):
             with suppress(Exception):
-                handler.handle(record)
+                handler.handle(_without_exception(record) if isinstance(handler, QueueHandler) else record)
 
 
-def _behind_queue(handler: logging.Handler, record: logging.LogRecord) -> list[logging.Handler]:
-    """Return the handlers of a `QueueHandler`'s listener, or else the handler. Only its thread knows the listener."""
-    queue = getattr(handler, "queue", None)
-    for thread in threading.enumerate() if queue is not None else ():
-        listener = getattr(getattr(thread, "_target", None), "__self__", None)
-        if isinstance(listener, QueueListener) and listener.queue is queue:
-            if not handler.filter(record):
-                return []
-            return [
-                each for each in listener.handlers if record.levelno >= each.level or not listener.respect_handler_level
-            ]
-    return [handler]
+def _without_exception(record: logging.LogRecord) -> logging.LogRecord:
+    """Keep only the text of the frames, because a console behind a queue could print the exception's message."""
+    record = copy(record)
+    record.exc_info = None
+    return record

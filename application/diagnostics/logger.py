@@ -7,6 +7,7 @@ a client's startup time.
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partialmethod
 from typing import ClassVar
@@ -26,7 +27,8 @@ def log_to_application(level: int, entry: Entry) -> None:
     """Pass an entry to the application's `logging` setup, as any library does."""
     logger = logging.getLogger(entry.pop("logger", LOGGER_NAME))
     if logger.isEnabledFor(level) and _throttle.allows(entry):
-        logger.handle(make_record(logger, level, allowed_fields(entry)))
+        with suppress(OSError):  # a `FileHandler` raises if it cannot open its file
+            logger.handle(make_record(logger, level, allowed_fields(entry)))
 
 
 @dataclass(frozen=True)

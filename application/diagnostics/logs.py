@@ -8,7 +8,7 @@ For the shop's code and for libraries, `shop_logs.py` sets defaults with the sam
 """
 
 import logging
-import sys
+from contextlib import suppress
 from typing import Literal, TextIO
 
 import structlog
@@ -19,6 +19,7 @@ from orderwright.application.diagnostics.log_fields import Entry, Throttle, allo
 from orderwright.application.diagnostics.log_policy import log_messages, owns_process
 from orderwright.application.diagnostics.log_records import send_to_trackers
 from orderwright.application.diagnostics.logger import Logger
+from orderwright.application.diagnostics.standard_error import open_standard_error
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 
 
@@ -38,7 +39,7 @@ def configure(
         log_messages.set()
     else:
         log_messages.clear()
-    out = stream or _standard_error()
+    out = stream or open_standard_error()
     min_level: int = getattr(logging, level.upper())
     shared: list[Processor] = [
         structlog.processors.add_log_level,
@@ -55,14 +56,6 @@ def configure(
     shop_logs.set_defaults(out, level=min_level, shared=shared, renderer=renderer)
 
 
-def _standard_error() -> TextIO:
-    """Return a stream that still works after the shop's code has detached or closed `sys.stderr`."""
-    original = sys.__stderr__
-    if original is None or sys.stderr is not original:
-        return sys.stderr
-    return open(original.fileno(), "w", encoding=original.encoding, errors="backslashreplace", closefd=False)
-
-
 class _OwnLog:
     def __init__(self, stream: TextIO, min_level: int, processors: list[Processor]) -> None:
         self._min_level = min_level
@@ -73,11 +66,12 @@ class _OwnLog:
     def write(self, level: int, entry: Entry) -> None:
         if level < self._min_level or not self._throttle.allows(entry):
             return
-        if "exception" in entry and "exc_info" in entry:
-            self._logger.log(level, **entry | {"exc_info": None})
+        is_for_trackers = "exception" in entry and "exc_info" in entry
+        printed = entry | {"exc_info": None} if is_for_trackers else entry
+        with suppress(OSError, ValueError):  # a redirected stream can be full or closed
+            self._logger.log(level, **printed)
+        if is_for_trackers:
             send_to_trackers(level, allowed_fields(entry))
-        else:
-            self._logger.log(level, **entry)
 
 
 def _add_trace_ids(_: object, __: str, entry: EventDict) -> EventDict:

@@ -11,6 +11,7 @@ structlog to `logging`, so no setup can create a loop.
 import logging
 import site
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from datetime import date
 from decimal import Decimal
@@ -52,7 +53,8 @@ def set_defaults(stream: TextIO, *, level: int, shared: Sequence[Processor], ren
         logger_factory=structlog.WriteLoggerFactory(file=stream),
     )
     # Otherwise, `configure_once` would skip the shop's setup, including any processor that redacts its secrets.
-    structlog._config._CONFIG.is_configured = False  # noqa: SLF001 - structlog has no public way to change its defaults
+    with suppress(AttributeError):  # structlog has no public way to change its defaults, and may rename these names
+        structlog._config._CONFIG.is_configured = False  # noqa: SLF001
 
 
 class _DefaultHandler(logging.StreamHandler[TextIO]):

@@ -13,6 +13,7 @@ import signal
 import sys
 from importlib import import_module
 
+from orderwright.application.diagnostics.standard_error import open_standard_error
 from orderwright.entrypoints.optional_imports import import_without
 
 COMMAND_MODULES = {
@@ -89,6 +90,7 @@ READ_COMMANDS = (
 def main() -> None:
     """Run one command and exit with its code."""
     _reopen_closed_streams()
+    sys.stderr = open_standard_error()
     if sys.argv[1:2] == ["health"] and sys.argv[2:3] in (["live"], ["ready"]) and not {"-h", "--help"} & {*sys.argv}:
         from orderwright.application.diagnostics.heartbeat_probes import main as check_health
 

@@ -11,6 +11,8 @@ from orderwright import Client
 from tests.kit.checker.decryption import MASTER_KEY
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
+from tests.kit.program import COMMAND, Program
+from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 from tests.system.applications.sentry_events import sentry_events, sentry_setup
 
@@ -43,18 +45,6 @@ SETUPS = {
     "rich": """
         from rich.logging import RichHandler
         logging.basicConfig(level="INFO", handlers=[RichHandler(rich_tracebacks=True)], force=True)
-    """,
-    "queue": """
-        import queue
-        records = queue.SimpleQueue()
-        logging.handlers.QueueListener(records, *logging.root.handlers).start()
-        logging.root.handlers[:] = [logging.handlers.QueueHandler(records)]
-    """,
-    "queue to the console": """
-        import queue
-        records = queue.SimpleQueue()
-        logging.handlers.QueueListener(records, logging.StreamHandler()).start()
-        logging.root.addHandler(logging.handlers.QueueHandler(records))
     """,
     "replaced handler": """
         [replaced] = logging.root.handlers
@@ -90,6 +80,24 @@ SETUPS = {
     """,
     "failing handler": "logging.getLogger('orderwright').addHandler(logging.Handler())",
 }
+QUEUE = """
+import queue
+from rich.logging import RichHandler
+
+class Unformatted(logging.handlers.QueueHandler):
+    def prepare(self, record):
+        return record
+
+class Last(logging.Handler):
+    def handle(self, record):
+        if record.name == "orderwright":
+            print("the listener has the record", flush=True)
+            queue.SimpleQueue().get()  # blocks its thread forever
+
+records = queue.SimpleQueue()
+consoles = [*logging.root.handlers, logging.StreamHandler(), RichHandler(rich_tracebacks=True)]
+logging.handlers.QueueListener(records, *consoles, Last()).start()
+"""
 EVERY_COMMIT = {"only the factory", "processor formatter", "no handlers"}
 STEP = """
 from orderwright import CustomStep
@@ -166,6 +174,29 @@ def test_each_line_appears_once(program, client, name, at_import):
     log = run_step(program, client, SETUPS[name], at_import=at_import, until="standard-line")
     assert [log.count(text) for text in ("standard-line", "structured-line", "erp_document")] == [1, 1, 1], log
     assert_our_lines_are_unchanged(log)
+
+
+@pytest.mark.parametrize("handler", ["logging.handlers.QueueHandler", "Unformatted"])
+def test_a_queued_handler_blocks_no_step_and_only_sentry_gets_the_message(program, client, handler):
+    setup = f"{sentry_setup()}{QUEUE}logging.root.handlers[:] = [{handler}(records)]"
+    log = run_step(program, client, setup, until="the listener has the record")
+    assert "StepFailed" in {type(envelope.event).__name__ for envelope in client.events(order_id="A/1")}
+    assert "standard-line" in log
+    assert EMAIL not in log
+    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
+
+
+def test_orders_continue_while_the_log_disk_is_full(program, client):
+    (program.folder / "shop.py").write_text(STEP.replace("raise ValueError", "open('booked', 'w').write"))
+    (program.folder / "shop_logging.py").touch()
+    command = ["sh", "-c", 'exec "$@" >/dev/full 2>&1', "sh", *COMMAND]
+    full_disk = Program(program.folder, program.environment, command=command)
+    client.submit(order_document("A/1", email=EMAIL))
+    with full_disk.running("run", f"--port={reserve_port()}", ORDERWRIGHT_CUSTOM_STEPS="shop:step") as run:
+        await_that(lambda: (program.folder / "booked").exists() or run.process.poll() is not None, within_s=60)
+        assert run.process.poll() is None
+        run.process.send_signal(signal.SIGTERM)
+        assert run.process.wait(60) == 0
 
 
 def test_a_shop_that_silences_its_own_log_keeps_ours(program, client):

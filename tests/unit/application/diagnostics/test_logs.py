@@ -5,6 +5,7 @@ import asyncio
 import io
 import json
 import logging
+import os
 from collections.abc import Callable, Iterator
 from typing import Any, Literal
 
@@ -60,6 +61,34 @@ def test_an_entry_and_its_newline_are_one_write() -> None:
     logs.configure(pretty=False, level="info", stream=Stream())
     get_logger().info("stopping")
     assert [text[-2:] for text in writes] == ["}\n"]
+
+
+def test_the_log_drops_lines_while_its_stream_is_full_and_then_continues(monkeypatch) -> None:
+    reading, writing = os.pipe()
+    os.set_blocking(reading, False)
+    os.set_blocking(writing, False)
+    with os.fdopen(reading, "rb") as reader, os.fdopen(writing, "w") as writer:
+        monkeypatch.setattr("sys.stderr", writer)
+        monkeypatch.setattr("sys.__stderr__", writer)
+        logs.configure(pretty=False, level="info")
+        os.write(writing, bytes(2**21))
+        for logger in (get_logger(), structlog.get_logger(), logging.getLogger("shop")):  # noqa: TID251 - as the shop
+            logger.warning("dropped")
+        reader.read()
+        get_logger().info("written")
+        assert json.loads(reader.read())["event"] == "written"
+
+
+def test_a_closed_stream_does_not_raise() -> None:
+    configured().close()
+    get_logger().info("dropped")
+
+
+def test_the_log_starts_without_the_private_configuration_of_structlog(monkeypatch) -> None:
+    monkeypatch.delattr(structlog, "_config")
+    stream = configured()
+    structlog.get_logger().info("booked")  # noqa: TID251 - as the shop
+    assert [entry["event"] for entry in entries(stream)] == ["booked"]
 
 
 def test_an_entry_is_one_line_of_json_with_time_and_level() -> None:
