@@ -10,10 +10,13 @@ import re
 from contextlib import suppress
 from dataclasses import dataclass
 
+from orderwright.domain.redaction import redact_repr
+
 _LOCAL_PART = re.compile(r"""[^\s@<>()\[\]\\,;:"\x00-\x1f\x7f]{1,64}""")
 _DOMAIN = re.compile(r"[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*")
 
 
+@redact_repr()
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mailbox:
     """An email address. `domain` is ASCII; `local_part` may contain non-ASCII characters."""

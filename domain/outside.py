@@ -18,6 +18,7 @@ from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
 from orderwright.domain.values import Money, Units
 
@@ -73,6 +74,7 @@ class CallCustomStep(Struct, frozen=True, kw_only=True):
     person: Sealed | Person
 
 
+@redact_repr("data")
 class CustomStepResult(Struct, frozen=True, kw_only=True):
     """The result of a custom step's call. `data` is JSON, which the worker encrypts before it stores the result."""
 
@@ -81,6 +83,7 @@ class CustomStepResult(Struct, frozen=True, kw_only=True):
     data: Note = ""
 
 
+@redact_repr("token")
 class AuthorizePayment(Struct, frozen=True, kw_only=True):
     """Request to authorize `amount` on the payment method identified by `token`."""
 
@@ -178,6 +181,7 @@ class PaymentRefunded(Struct, frozen=True, kw_only=True):
     request_digest: str = ""
 
 
+@redact_repr("tokens")
 class ReadPayments(Struct, frozen=True, kw_only=True):
     """Request for the current state of an order's payments, by authorization reference or checkout token.
 
@@ -534,6 +538,7 @@ class ParcelToCheck(Struct, frozen=True, kw_only=True):
     """As in `PickParcel`. None if the parcel's warehouse is unknown."""
 
 
+@redact_repr("tokens", "edit_token")
 class FindLostCalls(Struct, frozen=True, kw_only=True):
     """Request to find an order's calls that the providers executed but a restored database may have lost.
 

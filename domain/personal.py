@@ -12,9 +12,11 @@ from typing import Protocol, cast
 
 from msgspec import Struct
 
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Address
 
 
+@redact_repr("text")
 class Sealed(Struct, frozen=True, kw_only=True, gc=False):
     """Encrypted `text`. `owner` is the pseudonym of the customer or guest whose key decrypts it.
 
@@ -55,6 +57,7 @@ def parse_stored_token(token: str) -> Sealed:
     return Sealed(owner=owner, text=text)
 
 
+@redact_repr()
 class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """The decrypted personal data of an order (`OrderPlaced.person`).
 
@@ -99,6 +102,7 @@ def normalize_email(address: str) -> str:
     return address.strip().casefold()
 
 
+@redact_repr("customer_id", "email", "names")
 class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
     """The owner of an encryption key: a customer, the guest of one order, or a dead-lettered message."""
 

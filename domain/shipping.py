@@ -5,6 +5,7 @@ from typing import Literal
 from msgspec import Struct
 
 from orderwright.domain.public_model import PublicStruct
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address, Money, Units
 
@@ -37,6 +38,7 @@ class TaxId(Struct, frozen=True, kw_only=True):
     country: str
 
 
+@redact_repr("phone", "email")
 class ShipFrom(Struct, frozen=True, kw_only=True):
     """A warehouse's address, contact details and data for customs declarations."""
 
@@ -88,6 +90,7 @@ class ParcelDetails(Struct, frozen=True, kw_only=True):
     customs: tuple[CustomsEntry, ...]
 
 
+@redact_repr("content")
 class LabelDocument(Struct, frozen=True, kw_only=True):
     """A printable shipping label. It contains personal data, so it is never stored in an event."""
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.public_model import PublicStruct
+from orderwright.domain.redaction import redact_repr
 
 
 # Values and events set `gc=False` to save garbage collection time, because a replay holds thousands of them. This is
@@ -34,6 +35,7 @@ class Money(PublicStruct, frozen=True, kw_only=True, gc=False):
             raise ValueError(f"cannot combine amounts in {self.currency} and {other.currency}")
 
 
+@redact_repr("name", "street", "city", "region", "postal_code", "company", "street2")
 class Address(PublicStruct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """A shipping or billing address. `country` is an ISO 3166 alpha-2 code; `street2` is the second address line."""
 

@@ -14,6 +14,7 @@ from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.domain.order.events import Outcome
 from orderwright.domain.public_model import PublicModel
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Units
 
 # Give every new field a default, so that a client can read the responses of an older server.
@@ -98,6 +99,7 @@ class Parcel(PublicModel):
     """Why the parcel must not ship although it is printed. `UnpackParcel` clears this and `correction`."""
 
 
+@redact_repr("note")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hold(PublicModel):
     """An active hold of an order."""

@@ -15,6 +15,7 @@ from msgspec import UNSET, Meta, Struct
 from orderwright.application.api.scopes import Scope
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, encode_id, validate_id
+from orderwright.domain.redaction import redact_repr
 
 BASE_PATH = "/api/v1"
 MAX_INTEGER = 2**53 - 1  # the largest integer that every JSON parser reads exactly
@@ -26,6 +27,7 @@ RAW_BODY = "raw_body"
 """The name of an argument that receives the request body unparsed."""
 
 
+@redact_repr()
 class Request(NamedTuple):
     """Encoded arguments: the path and query parameters, and the JSON body."""
 
@@ -121,7 +123,7 @@ class Operation:
     def _struct(self, suffix: str, names: Iterable[str]) -> type[Struct]:
         fields = [_struct_field(self.arguments[name]) for name in names]
         name = self.name.title().replace("_", "") + suffix
-        return msgspec.defstruct(name, fields, kw_only=True, forbid_unknown_fields=True)
+        return redact_repr()(msgspec.defstruct(name, fields, kw_only=True, forbid_unknown_fields=True))
 
     def _field_error(self, message: str) -> FieldError:
         """Reword a msgspec error so that it repeats no input, which could be personal data."""

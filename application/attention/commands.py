@@ -16,8 +16,10 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.redaction import redact_repr
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class DismissItem(OrderCommand):
     """Remove an item from the needs-attention list without changing the order.
@@ -58,6 +60,7 @@ class DismissItem(OrderCommand):
         return earlier.find(AttentionDismissed)[0].item == self.item
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class SettleMoneyOwed(OrderCommand):
     """Record that the shop repaid the customer outside Orderwright. This command moves no money.

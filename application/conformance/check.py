@@ -25,6 +25,7 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.outside_text import ExplainedPending, ExplainedRefusal
 from orderwright.domain.personal import Person
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Address, Money, Units
 
 A = TypeVar("A", bound=Struct)
@@ -83,6 +84,7 @@ class Observation:
     text: str
 
 
+@redact_repr("token", "email")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRunner:
     """Test data and assertion helpers for conformance checks.

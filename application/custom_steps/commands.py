@@ -27,6 +27,7 @@ from orderwright.domain.process.custom_steps.progress import (
 from orderwright.domain.process.custom_steps.steps import record
 from orderwright.domain.process.shipping.goods_checks import printing_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
+from orderwright.domain.redaction import redact_repr
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,6 +69,7 @@ class _StepCommand(OrderCommand):
             return False
 
 
+@redact_repr("data")
 @dataclass(frozen=True, kw_only=True)
 class CompleteStep(_StepCommand):
     """Report the outcome of a custom step, which ends its wait.
@@ -134,6 +136,7 @@ class CompleteStep(_StepCommand):
         return self.refused or encode_data(self.data)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class SkipStep(_StepCommand):
     """Let an order continue without a custom step, or without the step's failing `undo`.
@@ -192,6 +195,7 @@ class SkipStep(_StepCommand):
         return self._is_subject_of(earlier.find(CustomStepSignaled)[0], earlier.before)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class RetryStep(_StepCommand):
     """Undo a custom step that was refused or timed out, and run it again with a new key.
@@ -226,6 +230,7 @@ class RetryStep(_StepCommand):
         return signals.task_to_retry(view, self.name, parcel)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class RepeatStep(RetryStep):
     """Undo a custom step that is done or skipped, and run it again with a new key. `note` is required.
@@ -248,6 +253,7 @@ class RepeatStep(RetryStep):
         return task
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class AddStep(OrderCommand):
     """Add a step to an order that was planned without it, if its `when` applies to the order as it is now."""

@@ -24,6 +24,7 @@ from orderwright.domain.errors import ConditionFailed
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.redaction import redact_repr
 
 RunCommand = type[RepeatStep | RetryStep | SkipStep]
 
@@ -68,6 +69,7 @@ class Match(NamedTuple):
         return self.command.order_id + (f" parcel {self.parcel}" if self.parcel else "")
 
 
+@redact_repr("note")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepSelection:
     """Finds the commands of one bulk action. `action` is the step to add, or the command for the step's runs."""

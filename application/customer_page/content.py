@@ -29,6 +29,7 @@ from orderwright.domain.process.payments.amount_due import (
 )
 from orderwright.domain.process.payments.refunds import amount_awaiting_decision
 from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money, Units, by_line, subtract_units
 
@@ -71,6 +72,7 @@ class CustomerReturn:
     warehouse: str = ""
 
 
+@redact_repr("url")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitedPayment:
     """The payment that a held order waits for. A gift has no `amount`, and no `url`, which would reveal it."""

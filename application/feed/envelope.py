@@ -17,6 +17,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.public_model import SchemaHandler, object_schema
+from orderwright.domain.redaction import redact_repr
 
 REDACTED = "[redacted]"
 
@@ -24,6 +25,7 @@ E = TypeVar("E")
 E_co = TypeVar("E_co", covariant=True)
 
 
+@redact_repr("data")
 class UntypedEvent(Struct, frozen=True, kw_only=True):
     """An event from a newer server whose type or structure this client does not know."""
 

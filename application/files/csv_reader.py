@@ -18,6 +18,7 @@ from orderwright.application.files.csv_cells import TOTAL
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError, strip_invisible
 from orderwright.application.files.xlsx_reader import FORMATTED, UNCALCULATED, table_lines
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.redaction import redact_repr
 
 T = TypeVar("T")
 
@@ -75,6 +76,7 @@ class Column:
         return indexes[:1] if self.takes_first else indexes
 
 
+@redact_repr("cells")
 class Row(NamedTuple):
     """A data row. `cells` has every requested column; `unrecognized` names the other columns that hold a value."""
 

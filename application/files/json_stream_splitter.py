@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from orderwright.application.files.text_files import UnreadableTextError
+from orderwright.domain.redaction import redact_repr
 
 MAX_LINE_BYTES = 64 * 1_048_576
 
@@ -21,6 +22,7 @@ _OPENING_BRACKETS = frozenset(b"{[")
 _QUOTE = b'"'
 
 
+@redact_repr("raw")
 @dataclass(frozen=True, slots=True)
 class NumberedLine:
     """A document and its 1-based starting line. `raw` is None if the document exceeded the size limit."""

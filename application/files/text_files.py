@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.redaction import redact_repr
 
 CHUNK = 262_144
 MAX_LINE_LENGTH = 1_048_576
@@ -34,6 +35,7 @@ class UnreadableTextError(OrderwrightError):
     """The input cannot be read as text. The message gives the likely cause."""
 
 
+@redact_repr("content")
 @dataclass(frozen=True, slots=True)
 class MemoryFile:
     """Pasted or uploaded content, which the readers accept in place of a path."""

@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Any
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Money, format_money, spread
 
 _NEGLIGIBLE_BALANCE = 5  # minor units
@@ -21,6 +22,7 @@ class TotalMismatch(CommandRefused):
     """The amounts of an order do not add up, or something else shows that its lines may be out of date."""
 
 
+@redact_repr("text", "text_with_variant")
 @dataclass(slots=True, kw_only=True)
 class ExportedLine:
     """An order line. `amount` is the price of all units after `discount`.

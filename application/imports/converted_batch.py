@@ -18,6 +18,7 @@ from orderwright.application.submission import FieldError, OrderSubmission, Refu
 from orderwright.application.submission.encoding import encode_order
 from orderwright.application.submission.totals import PayableCheck, require_payable
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.redaction import redact_repr
 
 _TOO_LARGE = (FieldError(field="order", reason="exceeds the size limit for one order; check the order ID column"),)
 
@@ -81,6 +82,7 @@ class ConvertedBatch:
             self._rejects.write(self._file.format_reject(record.raw, rejection))
 
 
+@redact_repr("first_orders")
 @dataclass(frozen=True, slots=True)
 class Preview:
     """The result of a dry run.

@@ -29,6 +29,7 @@ from orderwright.domain.id_encoding import MAX_ID_LENGTH, validate_id
 from orderwright.domain.order.events import DUTIES_FEE
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
+from orderwright.domain.redaction import redact_repr
 
 REMOVED_LINE_STATUSES = frozenset({"restocked", "not_eligible", "removed", "cancelled", "canceled", "refunded"})
 
@@ -118,6 +119,7 @@ class ImportOptions:
     shipping_methods: Mapping[str, str] = field(default_factory=dict)
 
 
+@redact_repr("ship_to", "bill_to", "email", "phone", "note", "gift_message")
 @dataclass(slots=True, kw_only=True)
 class Details:
     """Everything about an exported order except its IDs, date, status and amounts.

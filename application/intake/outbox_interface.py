@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Literal, NamedTuple, Protocol
 
 from orderwright.application.submission import FieldError
+from orderwright.domain.redaction import redact_repr
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,6 +24,7 @@ class OutboxStatus:
     dead_letter_id: int | None = None
 
 
+@redact_repr("document")
 class PendingOrder(NamedTuple):
     document: bytes
     traceparent: str | None

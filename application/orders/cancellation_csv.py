@@ -9,6 +9,7 @@ from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, par
 from orderwright.application.files.csv_reader import Column, Row, Table, normalize_header
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason
+from orderwright.domain.redaction import redact_repr
 
 _COLUMNS = (
     Column("order_id", ("order", "order no", "order number")),
@@ -21,6 +22,7 @@ _ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|
 """The extra columns allowed in a row that cancels a whole order. None of them suggests a partial cancellation."""
 
 
+@redact_repr("note")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cancellation:
     """A request to cancel the given units of an order, or all open units if `lines` is empty."""

@@ -19,9 +19,11 @@ from orderwright.domain.order.events import ContactChanged, ContactField
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.shipping.printouts import is_printed
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ChangeContact(OrderCommand):
     """Correct the email address or phone number of an order and its replacements, even if the order is closed.

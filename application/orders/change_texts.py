@@ -19,10 +19,12 @@ from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.shipping.corrections import text_steps
 from orderwright.domain.process.shipping.text_changes import ask_packers, service_has_old_texts
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream
 from orderwright.domain.values import Units
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ChangeTexts(OrderCommand):
     """Change the personalization of unshipped lines, the order's note or its gift message.

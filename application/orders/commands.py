@@ -29,10 +29,12 @@ from orderwright.domain.process.shipping.goods_checks import (
 )
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shops.changes import can_still_ship, goods_to_ship
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text
 from orderwright.domain.values import Address, by_line
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class CancelOrder(OrderCommand):
     """Cancel all unshipped units, or only those in `lines`.
@@ -123,6 +125,7 @@ class CancelOrder(OrderCommand):
         return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class HoldOrder(OrderCommand):
     """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled.
@@ -206,6 +209,7 @@ class HoldOrder(OrderCommand):
         return abs((self.until - context.now) - (hold.until - hold.at)) < timedelta(minutes=1)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
     """Release the hold with this `name`, or else all unnamed holds, but only the oldest that the hold rule placed.
@@ -261,6 +265,7 @@ class ReleaseOrder(OrderCommand):
         return has_same_reasons and {event.name or event.reason for event in released} <= {hold.name for hold in holds}
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ChangeAddress(OrderCommand):
     """Send the unshipped units to another address.
@@ -338,6 +343,7 @@ def index_recipient(person: Sealed, address: Address, context: CommandContext) -
         _key_store(context).add_names({person.owner: [address.name, address.company or ""]})
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class AddComment(OrderCommand):
     """Add a comment to an order in any state. The comment does not affect how the order is processed."""

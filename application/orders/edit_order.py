@@ -35,6 +35,7 @@ from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, by_line, subtract_units
@@ -45,6 +46,7 @@ ENCRYPTED_PAYER = "another method"
 """The stored `paid_by` of an edit whose own text is encrypted."""
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class EditOrder(OrderCommand):
     """Swap, add and remove goods that have not shipped, all or nothing.

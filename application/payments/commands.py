@@ -33,6 +33,7 @@ from orderwright.domain.process.payments.amount_due import (
 from orderwright.domain.process.payments.cash_on_delivery import collecting_replacements
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, by_line
 
@@ -85,6 +86,7 @@ class ChangePaymentToken(OrderCommand):
         return earlier.after.order.payment_token == stored_token(self.token, earlier.after, context)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class CollectPayment(OrderCommand):
     """Resolve a failed payment: charge again, record a payment made elsewhere, or write off the amount.

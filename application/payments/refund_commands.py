@@ -25,12 +25,14 @@ from orderwright.domain.process.payments import cash_on_delivery, lost_refunds, 
 from orderwright.domain.process.payments.amount_due import is_held_for_transfer, release_if_nothing_due
 from orderwright.domain.process.payments.earlier_refunds import OpenQuestion, open_questions, waiting_jobs
 from orderwright.domain.process.payments.refund_limits import order_limit
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.values import by_line
 
 _UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class RefundOrder(OrderCommand):
     """Refund `lines`, `shipping`, or an `amount` in minor units. Omit all three to refund all shipped goods.
@@ -144,6 +146,7 @@ class RefundOrder(OrderCommand):
         return lost_refunds.digest_of(context.request_id, lines, bool(self.shipping), self.amount)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class WithdrawRefund(OrderCommand):
     """Cancel the part of an approved refund that is not paid yet, at the payment gateway or outside it.
@@ -180,6 +183,7 @@ class WithdrawRefund(OrderCommand):
         return all(event.number == self.number for event in _withdrawals(earlier))
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class DecideRefund(OrderCommand):
     """Answer a needs-attention item that asks whether an earlier refund was for the same goods.

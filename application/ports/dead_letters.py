@@ -19,6 +19,7 @@ from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
 from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.redaction import redact_repr
 
 BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""
@@ -41,6 +42,7 @@ class DeadLetterState(StrEnum):
     OBSOLETE = "obsolete"
 
 
+@redact_repr("headers", "body")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetterRecord:
     """A stored dead letter. `run` is None for a message.
@@ -92,6 +94,7 @@ class DeadLetterRecord:
         return self.body is not None and len(self.body) == self.size
 
 
+@redact_repr("body", "headers")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RejectedMessage:
     """A rejected message to store. `copy_id` identifies the broker's copy, so a redelivery is counted once."""

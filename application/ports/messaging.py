@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from orderwright.domain.errors import BrokerUnavailable
+from orderwright.domain.redaction import redact_repr
 
 QUEUE_NAME = r"[a-z0-9_]{1,40}"
 QUEUE_PREFIX = "ow_"
@@ -42,6 +43,7 @@ class WakeUpBatch:
     orders: tuple[str, ...]
 
 
+@redact_repr("body", "headers")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outbound:
     """A message to be sent to one queue."""
@@ -59,6 +61,7 @@ def _noop() -> None:
     """Do nothing. The default for messages that did not come from a broker."""
 
 
+@redact_repr("body", "headers")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inbound:
     """A received message, with an unparsed and untrusted body and headers.

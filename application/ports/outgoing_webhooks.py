@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from orderwright.application.ports.event_feed import Guard
 from orderwright.domain.personal import Sealed
+from orderwright.domain.redaction import redact_repr
 
 WEBHOOK_QUEUE = "outgoing-webhooks"
 """The origin of the dead letter of a failed delivery. Its message ID is the delivery's ID."""
@@ -16,6 +17,7 @@ WEBHOOK_QUEUE = "outgoing-webhooks"
 DeliveryState = Literal["pending", "delivered", "failed"]
 
 
+@redact_repr("url")
 @dataclass(frozen=True, slots=True)
 class Endpoint:
     """A URL that receives webhooks. `secrets` also has the previous secret until a rotation's overlap ends."""
@@ -28,6 +30,7 @@ class Endpoint:
     secrets: Sequence[Sealed]
 
 
+@redact_repr("url")
 @dataclass(frozen=True, slots=True)
 class EndpointStatus:
     """An endpoint's progress. `lag_s` is the age of its oldest pending delivery or unread event."""
@@ -43,6 +46,7 @@ class EndpointStatus:
     lag_s: float
 
 
+@redact_repr("body")
 class Message(Struct, frozen=True, gc=False):
     """A webhook to send. Messages with the same `subject` (an order ID, or a warehouse and SKU) are sent in order."""
 
@@ -52,6 +56,7 @@ class Message(Struct, frozen=True, gc=False):
     body: str
 
 
+@redact_repr("body")
 class Delivery(Message, frozen=True, gc=False):
     """A message for one endpoint. `failures` counts only the failed attempts that count toward the retry limit."""
 

@@ -17,6 +17,7 @@ from orderwright.application.privacy.customer_orders import CustomerOrder, Order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import CustomerIdentity, KeyRow, normalize_email
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream
 
 
@@ -51,6 +52,7 @@ class Keys(Protocol):
         """Remove these email hashes and all name hashes from the owner's row."""
 
 
+@redact_repr("identifiers", "customer_ids", "email")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CustomerMatch:
     """A customer's key owners (pseudonyms) and identifiers: customer IDs, email addresses and guest order IDs.

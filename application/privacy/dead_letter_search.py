@@ -22,6 +22,7 @@ from orderwright.application.submission.normalization import one_line
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.personal import Person, normalize_email
+from orderwright.domain.redaction import redact_repr
 
 BATCH_SIZE = 10
 """Small, because a message can be 2.5 MiB."""
@@ -31,6 +32,7 @@ _ESCAPED = re.compile(r"\\u([0-9a-fA-F]{4})")
 _DOCUMENT_START = re.compile(r"[^\s,]")
 
 
+@redact_repr("text", "customer_id", "email", "recipient")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
     """One order document of a message, or text that cannot be parsed. Missing fields are empty."""

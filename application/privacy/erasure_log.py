@@ -24,6 +24,7 @@ import msgspec
 from orderwright.application.privacy.customer_orders import CustomerOrder
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import normalize_email
+from orderwright.domain.redaction import redact_repr
 
 _OWNER = "forgotten"
 
@@ -37,6 +38,7 @@ class KeyWrapper(Protocol):
     def unwrap(self, wrapped: bytes, owner: str, master: str) -> bytes: ...
 
 
+@redact_repr("identifiers")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Erasure:
     """An erasure to record. The log stores keyed hashes of the identifiers, order fingerprints and message digests."""

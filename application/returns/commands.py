@@ -24,10 +24,12 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.returns import eligibility, restocking
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Units, by_line
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class CreateReturn(OrderCommand):
     """Create a return for shipped units. The result's `effect.return_number` identifies it.
@@ -166,6 +168,7 @@ class RequestReturnLabel(OrderCommand):
         return earlier.find(returns.ReturnLabelRequested)[0].number == self.number
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class _ReviewCommand(OrderCommand):
     """Records a decision about a return as the event type in `records`."""
@@ -189,6 +192,7 @@ class _ReviewCommand(OrderCommand):
         return all(event.number == self.number for event in earlier.find(self.records[0]))
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ApproveReturn(_ReviewCommand):
     """Approve a requested return.
@@ -203,6 +207,7 @@ class ApproveReturn(_ReviewCommand):
     records = (returns.ReturnApproved,)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class RejectReturn(_ReviewCommand):
     """Reject a requested return.
@@ -217,6 +222,7 @@ class RejectReturn(_ReviewCommand):
     records = (returns.ReturnRejected,)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class CancelReturn(_ReviewCommand):
     """Cancel a return for which no goods have arrived. Its units can be included in a new return.
@@ -231,6 +237,7 @@ class CancelReturn(_ReviewCommand):
     records = (returns.ReturnCancelled,)
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class SettleReturn(SettlingCommand):
     """Refund or exchange the received units, which ends the return. Units that arrive later need a new return.
@@ -268,6 +275,7 @@ class SettleReturn(SettlingCommand):
         return self.number
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ReceiveReturn(SettlingCommand):
     """Record returned units as restocked or written off, and optionally settle the return in the same transaction.

@@ -16,11 +16,13 @@ from orderwright.domain.process.core.context import Changes, on_box, on_returns
 from orderwright.domain.process.payments.cash_on_delivery import collecting_replacements
 from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.shipping.goods_checks import added_units
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.domain.text import Text
 from orderwright.domain.values import by_line
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ResolveParcel(SettlingCommand):
     """Reship or refund a parcel that was lost, damaged or returned to the sender.
@@ -161,6 +163,7 @@ class ResolveParcel(SettlingCommand):
         return by_line(as_units(view, self.lines)) or eligibility.claimable_units(view, self._parcel(view))
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ResolveCancelledReplacement(SettlingCommand):
     """Compensate the customer for the cancelled units of an exchange or reshipment.

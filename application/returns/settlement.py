@@ -28,6 +28,7 @@ from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.returns.replacement import Replacement, queue_replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.process.returns.shop_refunds import settle_with_shop_refund
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.text import Text
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
@@ -38,6 +39,7 @@ _OPTIONS = {
 }
 
 
+@redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class SettlingCommand(OrderCommand):
     """A command that settles a return if it has a `resolution`. `SettleReturn` documents the fields."""

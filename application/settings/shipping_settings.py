@@ -6,6 +6,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, mo
 from pydantic_core import PydanticCustomError
 
 from orderwright.domain.countries import COUNTRIES
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.shipping import HS_CODE_PATTERN
 from orderwright.domain.values import Address
 
@@ -71,6 +72,7 @@ class TaxIdSettings(_Entry):
     country: _IsoCountry
 
 
+@redact_repr("street", "city", "postal_code", "company", "street2", "phone", "email")
 class SenderSettings(_Entry):
     """The sender on a warehouse's labels."""
 

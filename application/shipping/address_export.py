@@ -23,12 +23,14 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.parcels import label_request
 from orderwright.domain.process.shipping.printouts import export_version
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import major_units
 from orderwright.domain.weights import to_inches, to_ounces
 
 _PHONE_NUMBER = re.compile(r"\+[0-9 ()./-]+")  # without letters, a spreadsheet cannot call a function
 
 
+@redact_repr("name", "company", "street", "street2", "postal_code", "city", "region", "email", "phone")
 class AddressRow(NamedTuple):
     """One parcel. The field names are the file's header, and an unknown value is empty."""
 

@@ -12,6 +12,7 @@ from orderwright.application.submission.refusal import FieldError, Refusal, unre
 from orderwright.application.submission.schema import MAX_PHONE_LENGTH, Email, Label, Note, Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, refusal_of
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Address
 
 _TEXT: TypeAdapter[str] = TypeAdapter(Text)
@@ -19,6 +20,7 @@ _LABEL: TypeAdapter[str] = TypeAdapter(Label)
 _NOTE = TypeAdapter(Note)
 
 
+@redact_repr("email", "phone")
 class _Change(Part):
     ship_to: ShipTo | None = None
     payment: Payment | None = None

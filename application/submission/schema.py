@@ -21,6 +21,7 @@ from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, ShippingPolicy
+from orderwright.domain.redaction import redact_repr
 
 TOKEN_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9._:/+=-]{0,255}$"  # noqa: S105 - not a secret
 # C0, DEL and C1, bidirectional controls, invisible characters, line and paragraph separators, non-characters
@@ -128,6 +129,7 @@ class Part(BaseModel):
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, hide_input_in_errors=True)
 
 
+@redact_repr("text")
 class Line(Part):
     """An order line: a quantity of one SKU. A SKU may appear in several lines."""
 
@@ -150,6 +152,7 @@ class Line(Part):
     )
 
 
+@redact_repr("name", "street", "city", "region", "postal_code", "company", "street2")
 class ShipTo(Part):
     """A shipping or billing address."""
 
@@ -163,6 +166,7 @@ class ShipTo(Part):
     street2: Text | None = Field(default=None, description="Second address line: apartment, floor, building or c/o.")
 
 
+@redact_repr()
 class Payment(Part):
     """The payment method, as a payment gateway token. Card data is never accepted."""
 
@@ -190,6 +194,7 @@ class Settled(Part):
     )
 
 
+@redact_repr("customer_id", "note", "email", "phone", "gift_message", "fields")
 class OrderSubmission(Part):
     """An order submitted by a shop."""
 

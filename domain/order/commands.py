@@ -19,6 +19,7 @@ from orderwright.domain.order import events
 from orderwright.domain.order.cancellation import Selection, open_assignments, open_units, select_units
 from orderwright.domain.order.state import Hold, Order, assigned_units, evolve, has_backordered_units, outcome_of
 from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, plural
 from orderwright.domain.values import Money, Units, by_line, common_units
 
@@ -275,6 +276,7 @@ class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
         return [_release(hold, self.note, self.by, self.at) for hold in holds]
 
 
+@redact_repr("token")
 class ChangePaymentToken(OrderCommand, frozen=True, kw_only=True):
     """Replace the payment method and release the unnamed `AWAITING_PAYMENT` holds."""
 

@@ -15,6 +15,7 @@ from orderwright.domain.event_summary_formatting import (
     format_units,
 )
 from orderwright.domain.personal import Note, Person, Sealed
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, OrderLine, Units
 
@@ -112,6 +113,7 @@ class Backorder(Struct, frozen=True, kw_only=True, gc=False):
 # --- events ---
 
 
+@redact_repr("payment_token")
 class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An order was accepted.
 
@@ -367,6 +369,7 @@ class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
         return Text(format_units(self.units), f" cancelled, reason {self.reason}")
 
 
+@redact_repr("token")
 class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An edit was requested that cancels `units` and appends `lines`. `OrderEdited` or `EditRefused` follows.
 
@@ -459,6 +462,7 @@ def _format_edit(units: tuple[Units, ...], lines: tuple[OrderLine, ...]) -> str:
     return join(", ", (Text(format_units(group), f" {verb}") for verb, group in groups.items() if group))
 
 
+@redact_repr("token")
 class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
     """The payment method was replaced. The next authorization uses the new token."""
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.order import events
 from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 
@@ -55,6 +56,7 @@ class TextChange(Struct, frozen=True, kw_only=True):
     person_before: Sealed
 
 
+@redact_repr("payment_token", "former_tokens")
 class Order(Struct, frozen=True, kw_only=True):
     """The current state of an order. The class is exported, so its fields keep their names."""
 

@@ -18,6 +18,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import events
 from orderwright.domain.payment.state import OpenOperation, Payment, evolve
 from orderwright.domain.personal import Note
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Money
 
 Events = Sequence[events.PaymentEvent]
@@ -46,6 +47,7 @@ DECIDER: Decider[PaymentCommand, Payment, events.PaymentEvent] = Decider(Payment
 # --- authorization ---
 
 
+@redact_repr("token")
 class StartAuthorization(PaymentCommand, frozen=True, kw_only=True):
     """Record that an authorization is about to be requested. An empty `token` means the original payment method."""
 

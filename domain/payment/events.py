@@ -9,6 +9,7 @@ from msgspec import Struct
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_parcel, format_units
 from orderwright.domain.personal import Note
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, Units
 
@@ -47,6 +48,7 @@ class BasePaymentEvent(TimelineEvent, frozen=True):
     """None if the event neither starts nor ends a gateway operation. Every event must set this explicitly."""
 
 
+@redact_repr("token")
 class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An authorization is about to be requested. An empty `token` means the order's original payment method."""
 
@@ -511,6 +513,7 @@ class PaymentSyncRequested(BasePaymentEvent, frozen=True, kw_only=True):
         return f"payment sync requested ({self.reason})"
 
 
+@redact_repr("token")
 class UnusedPayment(Struct, frozen=True, kw_only=True, gc=False):
     """A payment from the shop's checkout that the order does not use.
 

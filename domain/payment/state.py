@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from orderwright.domain.errors import Incident
 from orderwright.domain.payment import events, surcharge
 from orderwright.domain.payment.surcharge import Surcharge
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import fulfillment_id, order_of_key
 from orderwright.domain.values import Money, Units, format_money
 
@@ -29,6 +30,7 @@ _FAILED_OR_SETTLED = _FAILED | {"elsewhere"}
 """A payout also covers a share that staff have settled, because they settle a share when they see its payout."""
 
 
+@redact_repr("token")
 class OpenOperation(Struct, frozen=True, kw_only=True):
     """A gateway operation with no result yet. `unknown` means that it may have been processed without confirmation."""
 

@@ -21,6 +21,7 @@ import typer
 
 from orderwright.application.time_input import parse_seconds
 from orderwright.domain.errors import CommandRefused, OrderwrightError
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import values_of
 from orderwright.entrypoints.cli import exit_codes
 from orderwright.entrypoints.cli.app import Command, Group
@@ -88,6 +89,7 @@ OUTPUT: dict[str, Any] = {
 }
 
 
+@redact_repr("flags")
 @dataclass(kw_only=True)
 class Cli:
     """The context of a CLI command: settings, runtime, output helpers and the values of the shared options."""

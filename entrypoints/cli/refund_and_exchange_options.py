@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns.events import EarlierRefunds, Resolution
 from orderwright.entrypoints.cli.arguments import Note, parse_id, parse_note, read_input
 from orderwright.entrypoints.cli.command_decorator import Cli
@@ -59,6 +60,7 @@ Earlier = Annotated[
 ]
 
 
+@redact_repr("text", "note")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The options of a command that can either refund or replace."""

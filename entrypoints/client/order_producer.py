@@ -27,6 +27,7 @@ from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.input_types import Document, to_json
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
+from orderwright.domain.redaction import redact_repr
 from orderwright.entrypoints.client.redirection import Redirection
 
 if TYPE_CHECKING:
@@ -251,6 +252,7 @@ class BrokerTransport:
         inbound.ack()
 
 
+@redact_repr("document")
 class _ValidOrder(NamedTuple):
     document: bytes
     parsed: OrderSubmission

@@ -5,6 +5,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.redaction import redact_repr
 
 DEFAULT_PORT = 2379
 INVALID_URL = "coordination_url: must be of the form etcd://host:port,host:port"
@@ -21,6 +22,7 @@ class Endpoint:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
+@redact_repr("password")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdConfig:
     """Endpoints and credentials of a cluster. `prefix` is prepended to every key."""

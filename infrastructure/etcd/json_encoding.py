@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
+from orderwright.domain.redaction import redact_repr
+
 Json = dict[str, Any]
 
 
@@ -39,6 +41,7 @@ class KvResult:
     retried: bool = False
 
 
+@redact_repr("body")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
     """A JSON response body, the responding member's time, and whether the request was retried."""

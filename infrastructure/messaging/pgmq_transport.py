@@ -25,6 +25,7 @@ from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, BrokerFault, Outbound
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.messaging.connection import (
     BrokerTimeout,
     NonBlockingTransport,
@@ -99,6 +100,7 @@ def parse_envelope(text: str, *, limit: int) -> dict[str, Untyped]:
     return {**envelope, "body": body, "properties": {**envelope["properties"], "body_encoding": None}}
 
 
+@redact_repr()
 class _PgmqClient(PGMQueue):  # type: ignore[no-untyped-call]
     """Logs through `logging`. PGMQ's client prefers Loguru if that is installed, and then prints every debug line."""
 

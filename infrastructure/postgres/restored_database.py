@@ -3,12 +3,14 @@
 from datetime import datetime
 from typing import NamedTuple
 
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.postgres.api_tokens import ApiToken, ApiTokens
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.web_users import ListedUser, WebUsers
 
 
+@redact_repr("url")
 class WebhookCredential(NamedTuple):
     """An outgoing webhook endpoint. `secret_set_at` is None if the audit log has no entry for its secret."""
 

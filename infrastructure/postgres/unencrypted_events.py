@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Self
 
 from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.postgres.database import column_arrays, transaction, translate_errors
 from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated
@@ -19,6 +20,7 @@ _SQL, _PROJECTIONS = load("unencrypted_events"), load("projections")
 _MODEL = "order_summary"
 
 
+@redact_repr("data")
 class StoredEvent(NamedTuple):
     """A raw row of the `events` table. `data` is JSON."""
 

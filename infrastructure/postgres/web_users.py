@@ -7,12 +7,14 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("web_users")
 
 
+@redact_repr("password")
 class WebUser(NamedTuple):
     """A dashboard user. `password` is a hash, or None if a proxy authenticates the user."""
 

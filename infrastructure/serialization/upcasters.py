@@ -11,11 +11,13 @@ import msgspec
 
 from orderwright.domain.order.events import OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Person, Sealed
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Address, Money, OrderLine
 
 _WRITE = msgspec.json.Encoder().encode
 
 
+@redact_repr("customer_id", "payment_token", "note")
 class _OrderPlaced1(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Version 1 of `OrderPlaced`, which stored personal data unencrypted."""
 

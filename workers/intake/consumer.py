@@ -40,6 +40,7 @@ from orderwright.application.submission import (
     unreadable,
 )
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused, IntakeClosed, StoreUnavailable
+from orderwright.domain.redaction import redact_repr
 from orderwright.workers.intake.replies import ReplySender
 
 log = get_logger()
@@ -76,6 +77,7 @@ class Acceptor(Protocol):
     def accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object], /) -> Sequence[Outcome]: ...
 
 
+@redact_repr("documents")
 @dataclass(frozen=True, slots=True)
 class ParsedMessage:
     """A message, its raw documents, and the parsed order or validation error for each."""

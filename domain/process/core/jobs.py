@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
+from orderwright.domain.redaction import redact_repr
 
 LIST_RECHECK = timedelta(hours=1)
 """How often a parcel on a pick list checks that its authorization is still valid."""
@@ -136,6 +137,7 @@ class StepQueueStats(NamedTuple):
         return {name or default: wait_s for name, wait_s in self.waits or (("", self.oldest_due_s),)}
 
 
+@redact_repr("body")
 class DeadLetter(NamedTuple):
     """A failed job or message for an operator to review. The record is kept after a retry."""
 

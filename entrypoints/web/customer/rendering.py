@@ -32,10 +32,12 @@ from orderwright.application.translations.po_file import Texts, Translation
 from orderwright.application.translations.shop_details import ShopDetails, town_line
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import Totals
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Address, Money
 
 
+@redact_repr("csrf")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Access:
     """What the visitor can do. `csrf` and `address` are empty until the visitor has entered the postal code."""

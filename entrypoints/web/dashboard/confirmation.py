@@ -30,6 +30,7 @@ from orderwright.application.commands.result import (
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.redaction import redact_repr, unredacted
 from orderwright.domain.text import Text, join, upper_first
 from orderwright.domain.values import Units
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
@@ -45,6 +46,7 @@ _NOT_APPLIED = {
 }
 
 
+@redact_repr("details", "sections")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Preview:
     """The result of a dry run. `apply` raises `EffectChanged` if the action would no longer have this `effect`."""
@@ -61,7 +63,7 @@ class Preview:
 
     @property
     def digest(self) -> str:
-        return sha256(ascii((self.summary, self.effect)).encode()).hexdigest()
+        return sha256(unredacted((self.summary, self.effect), render=ascii).encode()).hexdigest()
 
 
 def confirm(context: RequestContext, subject: str, dry_run: Callable[[], Preview | Redirect]) -> ViewResult:

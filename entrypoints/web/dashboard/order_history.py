@@ -47,6 +47,7 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
 from orderwright.domain.process.payments.earlier_refunds import awaits_decision
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import parse_stream
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money
@@ -68,6 +69,7 @@ _CHARGE_EVENTS = (payments.AuthorizationStarted, payments.Authorized, payments.C
 _EMAIL_SENT = "Email sent"
 
 
+@redact_repr("text")
 class Sentence(NamedTuple):
     at: datetime
     actor: str

@@ -36,6 +36,7 @@ from orderwright.application.stock.stock_csv import (
 from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.redaction import redact_repr
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
@@ -55,6 +56,7 @@ class State(StrEnum):
     REPEAT = "already booked"
 
 
+@redact_repr("note")
 @dataclass(slots=True)
 class Line:
     """All rows of one SKU. `change` is what they add to the stock on hand."""

@@ -16,6 +16,7 @@ from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.redaction import redact_repr
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
@@ -114,6 +115,7 @@ class RequestContext:
         return self.request.args.get(name, "").strip() or None
 
 
+@redact_repr("data")
 @dataclass(frozen=True, slots=True)
 class Page:
     """A template with its data."""

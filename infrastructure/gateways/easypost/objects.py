@@ -6,6 +6,7 @@ from typing import Annotated
 from pydantic import AwareDatetime, Field, JsonValue
 
 from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.responses import Currency, ResponseModel, TrackingUrl
 
@@ -43,11 +44,13 @@ class RateList(ResponseModel):
     rates: list[Rate]
 
 
+@redact_repr("label_url")
 class PostageLabel(ResponseModel):
     created_at: AwareDatetime
     label_url: Annotated[str, Field(pattern=r"^[!-~]+$")]
 
 
+@redact_repr("form_url")
 class Form(ResponseModel):
     """A document such as a commercial invoice."""
 

@@ -16,6 +16,7 @@ from hashlib import sha256
 
 from orderwright.application.email_addresses import Mailbox, mailbox
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.redaction import redact_repr
 from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.mail.rendering import LOGO_CONTENT_ID, RenderedEmail
 
@@ -46,6 +47,7 @@ def parse_sender(text: str) -> Sender:
     return Sender(name=name or address.rpartition("@")[2].strip(), mailbox=parsed)
 
 
+@redact_repr("recipient", "data")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
     """A serialized email and its envelope. `data` ends with CRLF; `needs_utf8` means that SMTPUTF8 is required."""

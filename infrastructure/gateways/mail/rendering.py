@@ -24,6 +24,7 @@ from orderwright.application.translations.catalogs import Catalogs, Translator, 
 from orderwright.application.translations.shop_details import ShopDetails, address_lines
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.order.prices import EmailDetails
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.gateways.mail import template_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateFiles
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
@@ -48,6 +49,7 @@ class Brand:
     details: ShopDetails = field(default_factory=ShopDetails)
 
 
+@redact_repr("subject", "text", "html")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedEmail:
     """A rendered email. `language` is the language of its texts. The HTML refers to `logo`."""

@@ -6,6 +6,7 @@ from typing import Annotated, Generic, Literal, TypeVar
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from orderwright.domain import outside_text
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.responses import Amount, ResponseModel
 
@@ -104,6 +105,7 @@ class PaymentMethodOptions(ResponseModel):
     card: CardOptions | None = None
 
 
+@redact_repr("customer", "payment_method")
 class Intent(Resource):
     """A PaymentIntent retrieved with `expand[]=latest_charge`."""
 

@@ -9,11 +9,13 @@ import re
 from dataclasses import dataclass
 
 from orderwright.domain.errors import unknown_id
+from orderwright.domain.redaction import redact_repr
 
 _CHECKOUT_TOKEN = re.compile(r"pi_[A-Za-z0-9]+|cs_(?:test_|live_)?[A-Za-z0-9]+")
 _SAVED_METHOD_TOKEN = re.compile(r"(cus_\w+)/((?:pm|card|src)_\w+)", re.ASCII)
 
 
+@redact_repr("customer", "method")
 @dataclass(frozen=True, slots=True)
 class SavedMethod:
     customer: str

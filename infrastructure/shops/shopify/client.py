@@ -17,6 +17,7 @@ from pydantic import SecretStr
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.pagination import PageLimit
@@ -85,12 +86,14 @@ class _Error(Model, frozen=True):
     extensions: _ErrorCode = field(default_factory=_ErrorCode)
 
 
+@redact_repr("data")
 class _Envelope(Model, frozen=True):
     data: dict[str, Any] | None = None
     errors: list[_Error] = field(default_factory=list)
     extensions: _Extensions = field(default_factory=_Extensions)
 
 
+@redact_repr("access_token")
 class _Grant(Struct, frozen=True):
     access_token: Annotated[str, Meta(pattern=r"^[!-~]+\Z")]
     expires_in: float = 86_399

@@ -21,6 +21,7 @@ from orderwright.domain.process.core.context import Context
 from orderwright.domain.process.core.events import StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.orders.notifications import begin_notify
+from orderwright.domain.redaction import unredacted
 from tests.kit.emails import render
 from tests.kit.shop.shop import Shop
 
@@ -149,4 +150,4 @@ def test_the_customer_export_has_the_appended_lines_and_no_token(shop):
     labels.by_key.side_effect = CommandRefused("no file")
     events = Export(orders=orders, dead_letters=Mock(), labels=labels)._order("o1")["events"]
     assert [skus(event["lines"]) for event in events if event["type"] == "OrderEdited"] == [["big/pot", "lid"]]
-    assert TOKEN not in str(events)
+    assert TOKEN not in unredacted(events)

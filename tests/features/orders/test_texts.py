@@ -15,6 +15,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import PickParcel, Refused
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.shipping.printouts import is_printed
+from orderwright.domain.redaction import unredacted
 from tests.kit.shop.shop import Shop
 from tests.kit.shop.warehouses import LOGISTICS
 
@@ -68,7 +69,7 @@ def items(shop):
 def test_the_new_texts_replace_the_old_ones_and_are_stored_encrypted(shop):
     shop.do(c.ChangeTexts("o1", lines={1: "", 2: "For Grandma"}, order_note="", gift_message="Many happy returns"))
     assert (texts(shop), person(shop).note, person(shop).gift_message) == ({2: "For Grandma"}, "", "Many happy returns")
-    stored = repr(shop.store.read_orders(["o1"]))
+    stored = unredacted(shop.store.read_orders(["o1"]))
     assert "Grandma" not in stored
     assert "happy" not in stored
 

@@ -9,6 +9,7 @@ from orderwright.application.shipping.packer_question import question_for_packer
 from orderwright.application.shops.accept_lines import AcceptShopLines
 from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.core.shop_connection import DETAILS, ShopConflictDetected
+from orderwright.domain.redaction import unredacted
 from tests.kit.shop.connected import STAFF
 
 only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
@@ -96,7 +97,7 @@ def test_accepted_units_have_their_text_at_once_and_the_conflict_stores_it_encry
     shop.settle()
     shop.sync(since=shop.start)
     [conflict] = shop.view(order).process.shop.conflicts
-    assert "Medium" not in repr(conflict)
+    assert "Medium" not in unredacted(conflict)
     shop.execute(AcceptShopLines, order, item="conflict-1", difference="paid")
     assert texts(shop, order) == {1: "Size: Medium", 2: "Size: Medium"}
 

@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 
 from orderwright import events
 from orderwright.commands import CancelOrder, CompleteStep
+from orderwright.domain.redaction import unredacted
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from tests.kit.custom_steps.erp import fake_erp
@@ -74,7 +75,7 @@ def test_the_erp_example_handles_success_errors_and_a_cancellation(pipeline, erp
     order = submit(pipeline, erp, "A", (500, b""), (200, b'{"number": "SO-1"}'))
     assert (order.outcome, order.steps[0].data) == ("delivered", {"number": "SO-1"})
     assert [json.loads(body)["key"] for *_, body in erp.requests] == ["A:step:erp:1"] * 2
-    assert "SO-1" not in repr([envelope.event for envelope in pipeline.client.events(order_id="A")])
+    assert "SO-1" not in unredacted([envelope.event for envelope in pipeline.client.events(order_id="A")])
 
     order = submit(pipeline, erp, "B", (422, b'{"error": "Ada Lovelace has no credit"}'))
     assert (order.status, order.steps[0].status) == ("authorized", "refused")

@@ -10,6 +10,7 @@ from orderwright.application.settings.loader import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import order_stream
+from orderwright.domain.redaction import unredacted
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.orders import an_order
 
@@ -31,7 +32,7 @@ def test_personal_data_is_redacted_unless_requested(queries):
     name = queries.order_detail.get(encode_id("#1"), personal_data=True).person["ship_to"]["name"]
     order = queries.order_detail.get(encode_id("#1"))
     assert (order.summary.order_id, order.person) == ("#1", REDACTED_PLACEHOLDER)
-    assert name not in repr([event.data for event in order.events])
+    assert name not in unredacted([event.data for event in order.events])
 
 
 def test_errors_name_the_decoded_order_id(queries):

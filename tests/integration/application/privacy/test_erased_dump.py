@@ -14,6 +14,7 @@ from orderwright import commands as c
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient
 from orderwright.domain.personal import CHECKOUT_PREFIXES
+from orderwright.domain.redaction import unredacted
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.infrastructure.embedded.binaries import find_binaries
@@ -135,17 +136,17 @@ def test_text_from_services_is_shown_only_with_personal_data_and_is_erased(pipel
 
     ids = [letter.id for letter in client.call("list_dead_letters").items]
     letters = {
-        personal: repr([client.call("get_dead_letter", dead_letter_id=n, personal_data=personal) for n in ids])
+        personal: unredacted([client.call("get_dead_letter", dead_letter_id=n, personal_data=personal) for n in ids])
         for personal in (False, True)
     }
     # If an entry has its own text for an exception, only the shop's error tracker gets `exc_info`.
     printed = [entry | {"exc_info": None} if "exception" in entry else entry for entry in logs]
     public = [printed, letters[False], [client.get_order(order_id) for order_id in order_ids], list(client.events())]
-    assert canaries(repr(public) + cli("attention list") + cli("dlq list") + dump(pipeline)) == set()
+    assert canaries(unredacted(public) + cli("attention list") + cli("dlq list") + dump(pipeline)) == set()
     assert canaries(letters[True]) == canaries("".join(cli(f"dlq show {n}") for n in ids)) == {"outage", "exception"}
     assert client.get_order("http-1", personal_data=True).steps[-1].reason == r'{"error": "J\u00fcrgen has no credit"}'
     notes = [json.loads(cli(f"orders show {order_id} --json"))["notes"] for order_id in order_ids]
-    assert canaries(repr(notes)) == TEXTS
+    assert canaries(unredacted(notes)) == TEXTS
 
     cancel_and_erase(pipeline, order_ids)
     assert canaries(dump(pipeline) + shown(order_ids) + cli(f"dlq show {ids[0]}")) == set()
@@ -169,7 +170,7 @@ def test_payment_tokens_and_paid_by_are_used_as_given_and_are_erased(pipeline, t
     assert sorted(tokens) == ["tok_CANARY-first", "tok_CANARY-second", "tok_CANARY-surcharge"]
     assert json.loads(cli("orders show B --json"))["settled"] == [{"by": "Transfer from CANARY-iban", "amount": 500}]
     assert canaries(shown("B")) >= PAYMENTS
-    assert canaries(dump(pipeline) + repr(list(client.events()))) == set()
+    assert canaries(dump(pipeline) + unredacted(list(client.events()))) == set()
 
     cancel_and_erase(pipeline, "AB")
     assert canaries(dump(pipeline) + shown("AB")) == set()

@@ -8,6 +8,7 @@ import pytest
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.commands import CreateReturn, HoldOrder, ReceiveReturn, SettleReturn, ShipParcel
 from orderwright.domain.errors import BreakerOpen, CommandRefused, Transient
+from orderwright.domain.redaction import unredacted
 from tests.kit.servers.fake_shop import is_report
 from tests.kit.shop.connected import STAFF
 
@@ -73,8 +74,8 @@ def test_the_shops_reason_for_refusing_a_parcel_is_stored_once_and_encrypted(con
         shop.advance(600)
     notes = shop.runtime.queries.order_detail.get(shop.view(order).order_id, personal_data=True).notes
     assert [note.data["note"] for note in notes] == ["The shop main replied: 'J\u00fcrgen has moved'"]
-    assert "Shopify refused the fulfillment: [encrypted note]" in repr(entries)
-    assert "rgen" not in repr([entries, shop.sql("SELECT problem FROM shop_orders")])
+    assert "Shopify refused the fulfillment: [encrypted note]" in unredacted(entries)
+    assert "rgen" not in unredacted([entries, shop.sql("SELECT problem FROM shop_orders")])
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])

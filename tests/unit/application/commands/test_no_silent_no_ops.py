@@ -29,6 +29,7 @@ from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.personal import CustomerIdentity, Person
+from orderwright.domain.redaction import unredacted
 from tests.kit.shop.shop import Shop
 
 ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
@@ -413,7 +414,7 @@ def test_free_text_is_stored_only_encrypted(shop, row):
     shop.store.append = lambda requests, **options: appended.extend(requests) or append(requests, **options)
     assert shop.handler.execute(command, actor="staff").applied
     assert appended
-    assert PRIVATE_TEXT not in repr(appended)
+    assert PRIVATE_TEXT not in unredacted(appended)
 
 
 def test_every_command_and_each_of_its_fields_has_a_row():

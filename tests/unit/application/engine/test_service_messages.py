@@ -8,6 +8,7 @@ from pydantic import TypeAdapter
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unavailable
+from orderwright.domain.redaction import unredacted
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.mail.smtp_client import raise_for_reply
@@ -53,7 +54,7 @@ def throw(error):
 def test_free_text_leaves_an_answer(answer):
     rest, message = separate_message(answer)
     assert (type(rest), message) == (type(answer), TEXT)
-    assert "rgen" not in repr(rest)
+    assert "rgen" not in unredacted(rest)
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from orderwright.application.submission.schema import Line, OrderSubmission, Shi
 from orderwright.application.submission.validation_errors import MAX_ERRORS
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.personal import Sealed
+from orderwright.domain.redaction import unredacted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.encryption.person_key import read_person
 from orderwright.infrastructure.serialization import codec
@@ -164,7 +165,7 @@ def test_event_keeps_optional_fields_and_separates_personal_data() -> None:
     assert (placed.lines[0].tax, placed.lines[0].discount, placed.lines[0].weight_g) == (414, 100, 1000)
     assert placed.ordered_at == datetime(2026, 1, 2, 4, 59, 59, tzinfo=UTC)
     assert placed.not_before == datetime(2026, 12, 24, tzinfo=UTC)
-    unencrypted = repr(replace(placed, person=Sealed(owner="", text=""), customer=""))
+    unencrypted = unredacted(replace(placed, person=Sealed(owner="", text=""), customer=""))
     assert not [text for text in (*secret.values(), "Charles", "Engines", "Ada", "4500") if text in unencrypted]
 
 

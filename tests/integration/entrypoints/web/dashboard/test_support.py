@@ -13,6 +13,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.events import MoneyOwedSettled
+from orderwright.domain.redaction import unredacted
 from tests.kit.corpus import document
 from tests.kit.orders import CUPS, POT
 from tests.kit.postgres.projections import catch_up
@@ -207,7 +208,7 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     form = next(values for form, values in admin.page("/order/o1").forms if form["action"] == "/comment/o1")
     hidden = admin.follow(admin.post("/comment/o1", {**form, "note": text}))
     assert re.search(r"Comment added · A staff member · \w{3} \d+, \d{4}, \d\d:\d\d", hidden)
-    assert "callback" not in hidden + repr(shop.store.read_orders(["o1"]))
+    assert "callback" not in hidden + unredacted(shop.store.read_orders(["o1"]))
     assert "already submitted" in admin.follow(admin.post("/comment/o1", {**form, "note": text}))
     assert text in admin.follow(admin.submit("/order/o1?reveal=1", "/comment/", note="second"))
     for refused in (" ", "x" * 1001, "card 4242 4242 4242 4242"):
@@ -219,7 +220,7 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
     catch_up(database)
     customer = runtime.customers.finder().customer("c-1")
-    assert text in repr(runtime.customers.export().document(customer))
+    assert text in unredacted(runtime.customers.export().document(customer))
     runtime.storage.person_keys().destroy(list(customer.owners))
     restarted = make_dashboard()  # without cached keys
     admin = Browser(restarted).open_startup_link(restarted)
