@@ -281,6 +281,9 @@ if $is_first_run && $takes_backup; then
     back_up
 fi
 
+echo "Waiting up to a minute for transactions that would block the migrations"
+as_owner migrate preflight
+
 start_upgrade_unit
 trap leave_to_upgrade_unit HUP PIPE TERM
 switch_release

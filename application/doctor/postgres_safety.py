@@ -9,13 +9,16 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.health_queries import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
+from orderwright.application.ports.health_queries import HTTP_API_ROLES, ReplicationSlot, ServerDiagnosis, ServerLoad
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.core.restore import Restore
 
 LONG_TRANSACTION_S = 60.0
 MAX_CONNECTION_USAGE = 0.9
 MAX_NOTIFY_QUEUE_USAGE = 0.1
+MAX_INACTIVE_SLOT_AGE = 100_000  # in transactions; the restart of a standby should cause no alert
+MAX_ACTIVE_SLOT_AGE = 200_000_000  # the default of autovacuum_freeze_max_age
+CRITICAL_SLOT_AGE = 1_500_000_000  # PostgreSQL refuses writes at about 2.1 billion
 LONGEST_FAILOVER = timedelta(minutes=10)
 REMINDER_PERIOD = timedelta(days=7)
 
@@ -29,6 +32,8 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
     load = diagnosis.server_load()
     yield _prepared_transactions(load)
     yield _long_transactions(load)
+    for slot in load.slots:
+        yield from _replication_slot(slot)
     yield _connections(load)
     if load.notify_queue > MAX_NOTIFY_QUEUE_USAGE:
         why = f"the server's notification queue is {load.notify_queue:.0%} full; commits fail at 100%"
@@ -100,6 +105,27 @@ def _long_transactions(load: ServerLoad) -> Finding:
         fix = f"end that database session with `SELECT pg_terminate_backend({load.oldest_pid});`"
         return Finding.warn("long transactions", why, fix=fix)
     return Finding.ok("long transactions", f"the oldest open transaction is {load.oldest_transaction_s:.0f} s old")
+
+
+def _replication_slot(slot: ReplicationSlot) -> Iterator[Finding]:
+    """Report a slot that is inactive or far behind. It can fill the disk, and it keeps vacuum from freezing rows."""
+    if slot.is_active and slot.xid_age <= MAX_ACTIVE_SLOT_AGE:
+        return
+    check = f"replication slot {slot.name}"
+    why = f"the {'active' if slot.is_active else 'inactive'} slot retains {slot.wal_bytes / 2**20:,.0f} MiB of WAL"
+    if slot.xid_age:
+        why += f" and holds back vacuum by {slot.xid_age:,} transactions"
+    fix = (
+        "let the slot's standby or subscriber catch up; if you have retired it, run "
+        f"`SELECT pg_drop_replication_slot('{slot.name}');`"
+    )
+    if slot.xid_age > CRITICAL_SLOT_AGE:
+        why += "; at about 2.1 billion, PostgreSQL refuses writes to prevent a transaction ID wraparound"
+        yield Finding.fail(check, why, fix=f"{fix}, and then `VACUUM` in every database")
+    elif slot.xid_age > MAX_INACTIVE_SLOT_AGE or slot.exceeds_max_wal_size:
+        yield Finding.warn(check, why, fix=fix)
+    else:
+        yield Finding.ok(check, why)
 
 
 def _connections(load: ServerLoad) -> Finding:

@@ -105,8 +105,18 @@ class AllocationBacklog(NamedTuple):
     long: list[str]
 
 
+class ReplicationSlot(NamedTuple):
+    """A replication slot. `xid_age` is the number of transactions by which it holds back vacuum."""
+
+    name: str
+    is_active: bool
+    xid_age: int
+    wal_bytes: int
+    exceeds_max_wal_size: bool
+
+
 class ServerLoad(NamedTuple):
-    """Server load: open transactions, connections and the fill level of the notification queue."""
+    """Server load: open transactions, connections, replication slots and the fill level of the notification queue."""
 
     prepared: int
     oldest_transaction_s: float
@@ -115,6 +125,7 @@ class ServerLoad(NamedTuple):
     connections: int
     max_connections: int
     notify_queue: float
+    slots: Sequence[ReplicationSlot] = ()
 
 
 class OpenAuthorization(NamedTuple):

@@ -84,6 +84,18 @@ def check(cli: Cli) -> int:
     return FAILED if pending else 0
 
 
+@command(app, "preflight")
+def preflight(
+    cli: Cli, timeout: Annotated[float, typer.Option(help="seconds to wait for the transactions", min=0)] = 60.0
+) -> None:
+    """Wait for other applications' open transactions that would block the pending migrations.
+
+    Fails and names their sessions if they do not end in time. It changes nothing, so the services can keep running.
+    """
+    with cli.runtime() as runtime:
+        runtime.maintenance.migrations().preflight(timeout_s=timeout)
+
+
 @command(app, "wait")
 def wait(
     cli: Cli, timeout: Annotated[float, typer.Option(help="seconds to wait for the database", min=0)] = 60.0

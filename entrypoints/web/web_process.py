@@ -26,6 +26,7 @@ from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Ad
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
+WEB_HEALTH_PATH = "/healthz/web"
 ALERTS_HEALTH_PATH = "/healthz/alerts"
 ALERTS_HEALTH_TTL_S = 2.0
 INTERVAL_S = 0.5
@@ -125,7 +126,8 @@ class Mount(NamedTuple):
 class WebProcess:
     """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished.
 
-    /healthz also fails unless `are_roles_ready`, which covers the other roles of the process.
+    /healthz/web tells a load balancer whether the server can handle requests. /healthz also fails unless
+    `are_roles_ready`, which covers the other roles of the process.
     """
 
     def __init__(
@@ -141,7 +143,7 @@ class WebProcess:
         self._database = database
         self._tasks = [task for task in (database, *(mount.task for mount in mounts)) if task is not None]
         self._server = Server(
-            _with_trace_context(_dispatcher(mounts, lambda: self._is_ready_now() and are_roles_ready())),
+            _with_trace_context(_dispatcher(mounts, self._is_ready_now, are_roles_ready)),
             address,
             grace_s=grace_s,
             heartbeat=heartbeat,
@@ -264,11 +266,15 @@ def _customer(runtime: Runtime) -> Mount:
     return Mount("", CustomerApplication(runtime), max_body_bytes=MAX_FORM_BYTES)
 
 
-def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> WSGIApplication:
+def _dispatcher(
+    mounts: Sequence[Mount], is_ready: Callable[[], bool], are_roles_ready: Callable[[], bool]
+) -> WSGIApplication:
     by_prefix = {mount.prefix: mount.application for mount in mounts}
     default = by_prefix.pop("", Response("not found\n", 404))
     by_prefix |= {old: by_prefix[new] for old, new in PATH_PREFIXES.items() if new in by_prefix}
-    return DispatcherMiddleware(default, {**by_prefix, "/healthz": _health(is_ready)})
+    by_prefix[WEB_HEALTH_PATH] = _health(is_ready)
+    by_prefix["/healthz"] = _health(lambda: is_ready() and are_roles_ready())
+    return DispatcherMiddleware(default, by_prefix)
 
 
 def _with_trace_context(application: WSGIApplication) -> WSGIApplication:

@@ -46,6 +46,7 @@ from orderwright.infrastructure.messaging.topology import Arguments, queue_argum
 
 FAILURE_TTL_S = 15.0
 ALARM_FIX = "free memory or disk space on the node that `rabbitmq-diagnostics alarms` names"
+_X509_CERT_HAS_EXPIRED = 10
 ACCESS_FIX = "check the user, password and virtual host in broker_url, and their permissions and limits in RabbitMQ"
 NODE_FIX = "check broker_url and `rabbitmqctl cluster_status`, and restart any node that is stopped or frozen"
 
@@ -215,6 +216,8 @@ class AmqpConnection(BrokerConnection):
             return self._alarm()
         if isinstance(error, (amqp.exceptions.AccessRefused, amqp.exceptions.NotAllowed)):
             return BrokerFault(f"{node} refused access: {error.reply_text}", fix=ACCESS_FIX)
+        if isinstance(error, TlsHandshakeError):
+            return BrokerFault(str(error), fix=_tls_fix(error.__cause__))
         if isinstance(error, TIMEOUTS):
             causes = "the node is frozen, overloaded or unreachable, or a queue has lost the majority of its replicas"
             return BrokerFault(f"{node} did not respond in time: {causes}", fix=NODE_FIX)
@@ -438,12 +441,19 @@ def explain_tls_error(error: ssl.SSLError, url: str) -> TlsHandshakeError:
     """Convert an SSL error into one that tells the operator what to check."""
     address = host_and_port(url)
     if isinstance(error, ssl.SSLCertVerificationError):
-        return TlsHandshakeError(
-            f"cannot verify the broker certificate of {address}: {error.verify_message}. Check the host and broker_ca"
-        )
+        advice = "Renew it" if error.verify_code == _X509_CERT_HAS_EXPIRED else "Check the host and broker_ca"
+        return TlsHandshakeError(f"cannot verify the broker certificate of {address}: {error.verify_message}. {advice}")
     return TlsHandshakeError(
         f"{address}: TLS handshake failed ({error.reason}): check the TLS port and whether broker_cert is required"
     )
+
+
+def _tls_fix(error: BaseException | None) -> str:
+    if not isinstance(error, ssl.SSLCertVerificationError):
+        return "check the TLS port in broker_url, and that broker_cert has not expired and is trusted by the broker"
+    if error.verify_code == _X509_CERT_HAS_EXPIRED:
+        return "renew the broker's certificate, or the CA certificate in broker_ca if that one has expired"
+    return "check that the broker's certificate is valid for the host in broker_url, and that broker_ca has its issuer"
 
 
 def connection_order(nodes: Sequence[str]) -> list[str]:

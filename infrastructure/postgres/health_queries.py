@@ -121,7 +121,8 @@ class HealthQueries:
 
     def server_load(self) -> port.ServerLoad:
         """Return server load figures."""
-        return port.ServerLoad(*self._fetch_one("server_load"))
+        *figures, slots = self._fetch_one("server_load")
+        return port.ServerLoad._make([*figures, [port.ReplicationSlot(*slot) for slot in slots]])
 
     def pgmq(self) -> str:
         """Return the PGMQ version recorded by the migrations."""

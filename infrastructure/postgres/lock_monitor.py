@@ -1,4 +1,4 @@
-"""Records which locks a migration waits for, and which sessions hold them.
+"""Finds out which locks a migration waits for or will wait for, and which sessions hold them.
 
 PostgreSQL's error for a lock timeout names neither, so a second connection samples them during the wait.
 """
@@ -23,17 +23,51 @@ Connection = psycopg.Connection[Any]
 _INTERVAL_S = 0.05
 _STOP_TIMEOUT_S = 5.0
 # The sessions' statements are left out, because they can contain personal data.
-_WAIT_QUERY = """
+_SESSION = sql.SQL("""
+    CASE WHEN coalesce(pid, 0) = 0 THEN 'a prepared transaction (see pg_prepared_xacts)' ELSE format('%%s (%%s)',
+        coalesce(nullif(application_name, ''), backend_type,
+                 CASE WHEN usesysid IS NULL AND datid IS NOT NULL THEN 'autovacuum worker' ELSE 'a client' END),
+        concat_ws(', ', 'server process ' || pid, 'role ' || usename, 'address ' || host(client_addr),
+                  'in a transaction since ' || to_char(xact_start, 'YYYY-MM-DD HH24:MI:SSOF'))) END""")
+_WAIT_QUERY = sql.SQL("""
     SELECT (SELECT oid::regclass::text FROM pg_class WHERE oid = waiting.relation AND relkind IN ('r', 'p')),
            waiting.mode,
-           (SELECT string_agg(DISTINCT CASE WHEN pid = 0 THEN 'a prepared transaction (see pg_prepared_xacts)' ELSE
-                format('%%s (%%s)', coalesce(nullif(application_name, ''), backend_type, 'a client'), concat_ws(', ',
-                       'server process ' || pid, 'role ' || usename, 'address ' || host(client_addr),
-                       'in a transaction since ' || to_char(xact_start, 'YYYY-MM-DD HH24:MI:SSOF'))) END, ' and ')
+           (SELECT string_agg(DISTINCT {session}, ' and ')
             FROM unnest(pg_blocking_pids(waiting.pid)) AS pid LEFT JOIN pg_stat_activity USING (pid))
     FROM pg_locks AS waiting
     WHERE waiting.pid = %(pid)s AND NOT waiting.granted
-      AND EXISTS (SELECT FROM pg_stat_activity WHERE pid = %(pid)s AND wait_event_type = 'Lock')"""
+      AND EXISTS (  -- after SET ROLE, the state of the login's own sessions is hidden
+          SELECT FROM pg_stat_activity WHERE pid = %(pid)s AND (wait_event_type = 'Lock' OR state IS NULL))
+""").format(session=_SESSION)
+_HOLDERS_QUERY = sql.SQL("""
+    SELECT virtualtransaction, {session}
+    FROM pg_locks LEFT JOIN pg_stat_activity USING (pid)
+    WHERE granted AND locktype = 'relation' AND mode <> 'SIReadLock'
+      AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+      AND (relation IN (SELECT to_regclass(name) FROM unnest(%(altered)s::text[]) AS name)
+           OR relation IN (SELECT to_regclass(name) FROM unnest(%(indexed)s::text[]) AS name)
+              AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'ShareLock'))
+      AND (pid IS NULL
+           OR usesysid IS NOT NULL AND NOT starts_with(application_name, 'orderwright')
+           OR usesysid IS NULL AND query LIKE '%%(to prevent wraparound)')""").format(session=_SESSION)
+_COMMENT = re.compile("--.*")
+_ALTERED_TABLES = re.compile(
+    r"(?:^|;)\s*(?:ALTER TABLE|DROP TABLE|TRUNCATE(?: TABLE)?)(?: IF EXISTS)?\s+([\w.]++(?:,\s*[\w.]+)*)"
+    r"(?!\s+(?:SET \(|VALIDATE|ENABLE|DISABLE))"  # these forms do not wait for readers
+)
+_INDEXED_TABLE = re.compile(r"CREATE (?:UNIQUE )?INDEX\b[^;]*?\bON\s+(\w+)")
+
+
+def find_blockers(connection: Connection, script: str) -> dict[str, str]:
+    """Describe the transactions that would block an SQL script now, by virtual transaction ID.
+
+    Only statements that alter, drop, truncate or index a named table count. The result omits Orderwright's own
+    sessions, which an upgrade stops, and an autovacuum that can be interrupted.
+    """
+    statements = _COMMENT.sub("", script)
+    altered = [name.strip() for names in _ALTERED_TABLES.findall(statements) for name in names.split(",")]
+    tables = {"altered": altered, "indexed": _INDEXED_TABLE.findall(statements)}
+    return dict(connection.execute(_HOLDERS_QUERY, tables).fetchall())
 
 
 class LockMonitor:
@@ -55,6 +89,10 @@ class LockMonitor:
         finally:
             stop.set()
             thread.join(_STOP_TIMEOUT_S)
+
+    def tables(self) -> list[str]:
+        """Return the tables for which the session has waited."""
+        return [table for table, _ in self._table_locks]
 
     def lock_statements(self) -> list[sql.Composed]:
         """Return statements that take the table locks for which the session has waited, the latest one first."""

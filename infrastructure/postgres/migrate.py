@@ -9,7 +9,8 @@ Only the concurrent index builds up to migration 0071 run on their own, and divi
 
 Other queries queue behind a waiting ALTER TABLE, so the transaction waits only 300 ms for a lock, then rolls back and
 retries. A retry first takes the table locks that were contended. Otherwise, it would repeat its work in vain, and a
-running process that locks the same tables in another order could block every attempt.
+running process that locks the same tables in another order could block every attempt. Before a retry, the runner
+interrupts autovacuum on those tables.
 
 The runner first installs PGMQ, a message queue that runs inside PostgreSQL. It runs a plain SQL script, so it needs
 neither a PostgreSQL extension nor superuser privileges. The script comes from the `pgmq` Python package, whose version
@@ -40,8 +41,9 @@ from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure import postgres_session
+from orderwright.infrastructure.postgres.autovacuum import interrupt_autovacuum
 from orderwright.infrastructure.postgres.database import validate_dsn
-from orderwright.infrastructure.postgres.lock_monitor import LockMonitor
+from orderwright.infrastructure.postgres.lock_monitor import LockMonitor, find_blockers
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
 from orderwright.infrastructure.postgres.schema_check import expected_tables
 from orderwright.infrastructure.postgres.search_path import describe_mismatch
@@ -71,6 +73,7 @@ OWN_SCHEMA_ADVICE = (
     "Orderwright needs its own database or schema. Set database_url to an empty database, or run "
     "`CREATE SCHEMA orderwright` and add options=--search_path%3Dorderwright to the URL. " + POOLER_SCHEMA_ADVICE
 )
+_BLOCKER_ADVICE = "Let that transaction finish, or end it with `SELECT pg_terminate_backend(PROCESS)`. Then try again."
 RELATIONS_QUERY = """
     SELECT c.relname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
     WHERE n.nspname = current_schema() AND c.relname = ANY (%s) AND c.relname <> 'orderwright_migrations'
@@ -188,6 +191,26 @@ def check_installable(dsn: str) -> None:
     """Raise `Misconfigured` if `up` would refuse this database or schema."""
     with connect(dsn) as connection:
         _check_installable(connection, dsn)
+
+
+def preflight(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> None:
+    """Wait for the open transactions that would block the pending migrations. Raises `MigrationsBusy` on timeout.
+
+    Transactions that begin later do not count, so a busy database passes.
+    """
+    migrations = read_migrations(folder)
+    backoff = Backoff(max_s=0.3, within_s=timeout_s)
+    with connect(dsn) as connection:
+        pending = _pending(connection, migrations)
+        script = "\n;".join(migration.sql for migration in migrations if migration.version in pending)
+        blockers = find_blockers(connection, script)
+        while blockers:
+            if backoff.is_expired():
+                raise MigrationsBusy(
+                    f"the pending migrations would be blocked by {' and '.join(blockers.values())}. {_BLOCKER_ADVICE}"
+                )
+            time.sleep(backoff.next_delay())
+            blockers = {key: session for key, session in find_blockers(connection, script).items() if key in blockers}
 
 
 def up(
@@ -463,10 +486,10 @@ def _apply_with_retries(connection: Connection, batch: list[Migration], *, dsn: 
                 if time.monotonic() > deadline:
                     raise MigrationsBusy(
                         f"{blocked} could not lock its tables for {retry_for_s:.0f} s, because it was blocked by "
-                        f"{monitor.blockers}. Let that transaction finish, or end it with "
-                        "`SELECT pg_terminate_backend(PROCESS)`. Then try again."
+                        f"{monitor.blockers}. {_BLOCKER_ADVICE}"
                     ) from error
                 time.sleep(default_rng.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
+                interrupt_autovacuum(connection, monitor.tables())
             else:
                 return
 
@@ -476,7 +499,9 @@ def _apply_together(connection: Connection, batch: list[Migration], *, locks: li
     with _translate_errors(batch[-1]), connection.transaction():
         connection.execute(sql.SQL("SET LOCAL lock_timeout = {}").format(LOCK_TIMEOUT))
         for statement in locks:
-            connection.execute(statement)
+            # Another session may have dropped the table since the last attempt.
+            with suppress(psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName), connection.transaction():
+                connection.execute(statement)
         for migration in batch:
             with _translate_errors(migration):
                 _apply(connection, migration)

@@ -14,13 +14,14 @@ from dataclasses import dataclass, replace
 from typing import Literal, Self
 
 from psycopg import errors as pg
-from psycopg.sql import SQL
+from psycopg.sql import SQL, Identifier
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.feed.reader import wait_for_position
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
+from orderwright.infrastructure.postgres.autovacuum import interrupt_autovacuum
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, event_pages, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
@@ -292,6 +293,9 @@ def _switch(
                     f"timed out locking {shadow.model.name} to switch to its rebuilt tables; nothing was switched, "
                     "retry when the database is less busy"
                 ) from error
+            schemas = [TableDdl(connection).live_schema, *versions.SCHEMAS.values()]
+            tables = [Identifier(schema, table).as_string(connection) for schema in schemas for table in version.tables]
+            interrupt_autovacuum(connection, tables)
         else:
             AppendNotifier().notify(connection)
             return

@@ -133,7 +133,14 @@ SELECT (SELECT count(*) FROM pg_prepared_xacts x WHERE x.database = current_data
     (SELECT count(*) FROM pg_stat_activity c -- a login cannot see the type of another role's session
      WHERE coalesce(c.backend_type = 'client backend', c.datid IS NOT NULL AND c.usesysid IS NOT NULL)),
     current_setting('max_connections')::integer,
-    pg_notification_queue_usage()
+    pg_notification_queue_usage(),
+    ARRAY(
+        SELECT jsonb_build_array(s.slot_name, s.active, greatest(age(s.xmin), age(s.catalog_xmin), 0), w.bytes,
+            w.bytes > pg_size_bytes(current_setting('max_wal_size')))
+        FROM pg_replication_slots s,
+            coalesce(CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_lsn() - s.restart_lsn END, 0) AS w(bytes)
+        WHERE s.slot_name <> 'pg_receivewal_service' -- the checks of the backups cover this slot
+        ORDER BY s.slot_name)
 FROM (SELECT 1) AS always
 LEFT JOIN (
     SELECT a.xact_start, a.pid, a.application_name FROM pg_stat_activity a

@@ -46,6 +46,10 @@ class Certificates:
         """Issue a client certificate with the common name `name`."""
         return self._signed(name, "clientAuth", ())
 
+    def expired(self) -> Pair:
+        """Issue a certificate for a server or client whose validity ends in the second of its creation."""
+        return self._signed("expired", "serverAuth,clientAuth", LOOPBACK, days=0)
+
     def nameless_client(self) -> Pair:
         """Issue a client certificate without a common name, as etcd's gateway requires with authentication on."""
         return self._signed("nameless", "clientAuth", (), subject="/O=orderwright")
@@ -75,7 +79,7 @@ class Certificates:
             key.chmod(0o600)
         return certificate, key
 
-    def _signed(self, name: str, usage: str, hosts: Sequence[str], *, subject: str = "") -> Pair:
+    def _signed(self, name: str, usage: str, hosts: Sequence[str], *, subject: str = "", days: int = 2) -> Pair:
         certificate, key = self._files(name)
         if not certificate.exists():
             request, extensions = self._folder / f"{name}.csr", self._folder / f"{name}.ext"
@@ -90,7 +94,7 @@ class Certificates:
             _openssl("req", "-new", *KEY, *subject_args, "-keyout", key, "-out", request)
             ca, ca_key = self._ca_pair
             signing_args = ("-CA", str(ca), "-CAkey", str(ca_key), "-CAcreateserial", "-extfile", str(extensions))
-            _openssl("x509", "-req", "-in", request, *signing_args, *DAYS, "-out", certificate)
+            _openssl("x509", "-req", "-in", request, *signing_args, "-days", str(days), "-sha256", "-out", certificate)
             key.chmod(0o600)
         return certificate, key
 

@@ -154,8 +154,19 @@ def signal_upgrade(server, signal, *, after):
 
 
 @pytest.mark.night
-def test_a_blocked_migration_names_the_session_and_starts_the_old_release_again(running_server):
+def test_an_old_transaction_is_named_before_the_script_stops_anything(running_server):
     pid = open_report(running_server)
+    processes = running_server.run_script(PROCESS_IDS)
+    assert re.search(rf"report.*server process {pid}\b", upgrade(running_server, code=1))
+    assert (current_release(running_server), running_server.run_script(PROCESS_IDS)) == (OLD, processes)
+
+    running_server.run_script(PSQL, stdin=f"SELECT pg_terminate_backend({pid})")
+    assert f"Upgraded to {RELEASE}" in upgrade(running_server)
+
+
+@pytest.mark.night
+def test_a_blocked_migration_names_the_session_and_starts_the_old_release_again(running_server):
+    pid = open_report(running_server, name="orderwright-report")
     output = upgrade(running_server, code=1)
     assert "the services run as before" in output
     assert re.search(rf"could not lock its tables.*report.*server process {pid}\b", output)

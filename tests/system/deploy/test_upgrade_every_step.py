@@ -307,7 +307,7 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(tmp_pat
         assert "RUNNING" in operator.psql("SELECT order_id FROM step_runs WHERE state = 'running'")
         side_effects = operator.side_effects()
 
-        report = open_report(server)
+        report = open_report(server, name="orderwright-report")
         assert "the services run as before" in upgrade(server, code=1)
         assert current_release(server) == OLD
         submit_through_outbox(server, document("BETWEEN"))

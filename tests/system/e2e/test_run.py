@@ -221,6 +221,19 @@ def test_the_crash_of_a_helper_thread_names_its_role(program, database):
     assert (crash["role"], crash["thread"]) == ("intake", "replies")
 
 
+def test_the_load_balancer_check_passes_while_orders_complete_without_the_broker(program, query):
+    token = create_token(program)
+    port = reserve_port()
+    url = f"http://127.0.0.1:{port}"
+    with program.running("run", f"--port={port}", ORDERWRIGHT_BROKER_URL=f"amqp://127.0.0.1:{reserve_port()}//"):
+        await_that(lambda: status(f"{url}/healthz/web") == 200, within_s=60, interval_s=0.1)
+        with Client.connect(url, token=token) as client:
+            client.submit(order_line(1))
+        await_closed(query, 1)
+        await_that(lambda: status(f"{url}/healthz") == 503, within_s=60, interval_s=0.1)
+        assert status(f"{url}/healthz/web") == 200
+
+
 def test_a_role_that_hangs_fails_the_probes_and_does_not_delay_the_shutdown(program, tmp_path):
     program.environment["ORDERWRIGHT_RUNTIME_DIR"] = str(tmp_path / "heartbeats")
     faults = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "before_orphans:hang", "ORDERWRIGHT_STUCK_S": "4"}

@@ -78,6 +78,7 @@ class Web:
             requests = [threads.submit(send) for send in (self.submit, self.webhook, self.dashboard) * 2 * THREADS]
         assert {(status, bool(retry_after)) for status, retry_after in (r.result() for r in requests)} == {(503, True)}
         assert self.send("/healthz") == (503, "1")
+        assert self.send("/healthz/web") == (503, "1")
         with self.client() as client, pytest.raises(StoreUnavailable):
             client.list_orders()
         assert self.passes("live")

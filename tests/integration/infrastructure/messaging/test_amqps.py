@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.doctor.installation import queues
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
+from orderwright.infrastructure.messaging.admin import queue_health
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.kit.contracts.inbox import TIMEOUT_S, Inbox, receiving
@@ -90,6 +92,25 @@ def test_invalid_broker_certificate_is_rejected(
     ):
         publisher.depth("ow_nothing")
     assert "secret" not in str(caught.value)
+
+
+def doctor_advice(settings: BrokerSettings) -> str:
+    with connect(settings).publisher() as publisher:
+        return " ".join(finding.fix for finding in queues(lambda: queue_health(publisher, []), "RabbitMQ"))
+
+
+def test_doctor_advises_renewing_an_expired_broker_certificate(
+    certificates: Certificates, make_tls_listener: Callable[[tuple[Path, Path]], int]
+) -> None:
+    url = f"amqps://127.0.0.1:{make_tls_listener(certificates.expired())}//"
+    settings = BrokerSettings(url=url, ca=certificates.ca)
+    await_that(lambda: doctor_advice(settings).startswith("renew the broker's"), lambda: doctor_advice(settings))
+
+
+def test_doctor_names_the_setting_of_an_expired_client_certificate(broker: Broker, certificates: Certificates) -> None:
+    certificate, key = certificates.expired()
+    settings = replace(broker.settings, certificate=certificate, key=key)
+    await_that(lambda: "broker_cert" in doctor_advice(settings), lambda: doctor_advice(settings))
 
 
 def test_tls_connection_to_a_plaintext_port_fails(rabbitmq: str, certificates: Certificates) -> None:
