@@ -17,10 +17,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO
+from typing import IO, cast
 
 import orderwright
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.close_on_fork import close_on_fork
 from orderwright.application.concurrency.threads import OwnThread
 
 POLL_INTERVAL_S = 0.2
@@ -122,7 +123,7 @@ class Supervisor:
         arguments = child.arguments() if callable(child.arguments) else child.arguments
         command = [sys.executable, "-P", "-m", "orderwright", *arguments, "--with-parent"]
         with self._open_log(child) as out:
-            return subprocess.Popen(
+            process = subprocess.Popen(
                 command,
                 env=self.environment,
                 stdin=subprocess.PIPE,
@@ -131,6 +132,8 @@ class Supervisor:
                 start_new_session=True,
                 pass_fds=child.descriptors,
             )
+        close_on_fork(cast("IO[bytes]", process.stdin))  # the process exits only when every copy of this pipe is closed
+        return process
 
     def _open_log(self, child: Child) -> IO[bytes]:
         if self._logs is None:

@@ -12,7 +12,9 @@ such writes, operators must either shut down the former primary or use synchrono
 docs/operations/postgres.md.
 """
 
+import os
 import re
+import sys
 import threading
 import time
 from collections.abc import Collection, Iterator, Mapping
@@ -22,9 +24,11 @@ from typing import Any, Self, TypeVar
 
 import psycopg
 from psycopg import errors as pg
+from psycopg import waiting
 from psycopg.abc import PQGen
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from orderwright.application.concurrency.close_on_fork import connect_unshared
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
@@ -75,11 +79,16 @@ class _KnownServers:
     """Timelines and host groups observed by this process. They only grow, so races are harmless."""
 
     def __init__(self) -> None:
-        self.lock = threading.Lock()
+        self._locks: dict[int, threading.Lock] = {}
         self.timelines: dict[tuple[int, Host], int] = {}
         self.groups: dict[Host, frozenset[Host]] = {}
         self.last_connected: dict[tuple[Host, ...], Host] = {}
         self.promotion_checks: dict[frozenset[Host], threading.Thread] = {}
+
+    @property
+    def lock(self) -> threading.Lock:
+        """This process's lock. An inherited one may be held, or predate gevent's patches."""
+        return self._locks.setdefault(os.getpid(), threading.Lock())
 
     def merge_hosts(self, hosts: Collection[Host]) -> frozenset[Host]:
         """Record that these hosts serve the same database, and return all hosts known to serve it."""
@@ -130,8 +139,15 @@ class Primary(psycopg.Connection[Any]):
     failover_dsn: str | None = None
     """The DSN of this connection, if it lists other hosts. Set by `register_connection`."""
 
+    _must_poll = False
+
     @classmethod
     def connect(cls, conninfo: str = "", **options: Any) -> Self:  # noqa: ANN401 - psycopg's own
+        cls._must_poll = _would_block_gevent()
+        return connect_unshared(lambda: cls._connect_to_primary(conninfo, options))
+
+    @classmethod
+    def _connect_to_primary(cls, conninfo: str, options: Mapping[str, Any]) -> Self:
         query = _IS_READ_ONLY.get(str(conninfo_to_dict(conninfo).get("target_session_attrs")))
         if query is None:
             return super().connect(conninfo, **options)
@@ -145,10 +161,12 @@ class Primary(psycopg.Connection[Any]):
                 return connection
         return cls._try_each_host(conninfo, query, options)
 
-    def wait(self, gen: PQGen[T], *args: Any, **options: Any) -> T:  # noqa: ANN401 - psycopg's own
+    def wait(self, gen: PQGen[T], interval: float = 0.1, *args: Any, **options: Any) -> T:  # noqa: ANN401 - psycopg's
         if self.failover_dsn is not None:
             gen = self._until_failover(gen, self.failover_dsn)
-        return super().wait(gen, *args, **options)
+        if self._must_poll:
+            return waiting.wait_poll(gen, self.pgconn.socket, interval, *args, **options)
+        return super().wait(gen, interval, *args, **options)
 
     def _until_failover(self, operation: PQGen[T], dsn: str) -> PQGen[T]:
         """Delegate to a psycopg operation. psycopg resumes it ten times a second even if the socket is not ready."""
@@ -271,6 +289,12 @@ def timeline_of(connection: Connection) -> tuple[int, int] | None:
     """Return the server's system identifier and timeline, or None if they could not be read."""
     timeline: tuple[int, int] | None = connection.__dict__.get("timeline")
     return timeline
+
+
+def _would_block_gevent() -> bool:
+    """Return whether gevent patched the process after psycopg had chosen a wait function, as with a preloaded app."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and monkey.is_module_patched("select") and waiting.wait is not waiting.wait_poll
 
 
 def _check_for_promotion(dsn: str, current: Host) -> None:

@@ -4,12 +4,12 @@ No caller waits for a batch to fill. A caller that finds no batch in progress ru
 meanwhile form the next batch, which the first of them runs. Every batch therefore starts after its callers arrived.
 """
 
+import queue
+import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
-from queue import Empty, SimpleQueue
-from threading import Lock
 from typing import Generic, TypeVar
 
 from orderwright.domain.errors import Transient
@@ -28,8 +28,8 @@ class _RunAlone(Exception):
 @dataclass(slots=True)
 class _Call(Generic[T, R]):
     item: T
+    woken: "queue.SimpleQueue[None]"  # much cheaper than an `Event`
     is_taken: bool = False
-    woken: SimpleQueue[None] = field(default_factory=SimpleQueue)  # much cheaper than an `Event`
     result: Future[R] = field(default_factory=Future)
 
 
@@ -42,17 +42,17 @@ class CallBatcher(Generic[T, R]):
 
     def __init__(self, run: Callable[[Sequence[T]], Sequence[R]]) -> None:
         self._run = run
-        self._lock = Lock()
+        self._lock = threading.Lock()
         self._waiting: list[_Call[T, R]] = []
         self._running = 0
 
     def __call__(self, item: T) -> R:
-        call: _Call[T, R] = _Call(item)
+        call: _Call[T, R] = _Call(item, queue.SimpleQueue())  # gevent may replace that class after our import
         with self._lock:
             self._waiting.append(call)
             is_busy = self._running > 0
         if is_busy:
-            with suppress(Empty):
+            with suppress(queue.Empty):
                 call.woken.get(timeout=MAX_WAIT_S)
         if batch := self._take(call):
             self._run_batch(batch)

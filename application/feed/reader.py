@@ -5,11 +5,12 @@ low-water mark, the position up to which the log is complete. A write in progres
 the mark can still be 0 in a process that has just started. The readers in this module therefore wait for it.
 """
 
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from difflib import get_close_matches
-from time import monotonic, sleep
+from time import monotonic
 
 from orderwright.application.ports.event_feed import EventFeed, EventFilter, FeedPage
 from orderwright.application.ports.store import EventReader, RecordedEvent
@@ -90,11 +91,11 @@ def read_pages(feed: EventFeed, matching: EventFilter, *, after: int = 0, follow
                     "try again after that database transaction ends"
                 )
             yield page
-            sleep(POLL_INTERVAL_S)
+            time.sleep(POLL_INTERVAL_S)
         after = page.position
         yield page
         if follow and after >= head:  # caught up: let events accumulate instead of querying once per commit
-            sleep(POLL_INTERVAL_S)
+            time.sleep(POLL_INTERVAL_S)
             head = feed.head()
 
 
@@ -107,7 +108,7 @@ def wait_for_position(position: int, low_water_mark: Callable[[], int], timeout_
             raise StoreUnavailable(
                 f"timed out after {timeout_s:.0f} s waiting for event store writes in progress to finish; try again"
             )
-        sleep(MARK_POLL_INTERVAL_S)
+        time.sleep(MARK_POLL_INTERVAL_S)
     return mark
 
 

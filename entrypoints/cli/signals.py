@@ -13,6 +13,9 @@ from orderwright.application.diagnostics.logger import get_logger
 
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
+_forking_thread = threading.local()
+_wakeup_sockets: set[socket.socket] = set()
+
 
 class Stopper:
     """A shutdown flag with callbacks."""
@@ -62,8 +65,9 @@ def stopping() -> Iterator[Stopper]:
     reader, writer = socket.socketpair()
     writer.setblocking(False)
     old_wakeup = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
+    _wakeup_sockets.add(writer)
     # Install the handlers after the wakeup socket, so that no signal is lost.
-    old_handlers = {number: signal.signal(number, lambda *_: None) for number in STOP_SIGNALS}
+    old_handlers = {number: signal.signal(number, _leave_to_reader) for number in STOP_SIGNALS}
     first_signal: SimpleQueue[int] = SimpleQueue()
     try:
         OwnThread(target=_read_signals, args=(reader, first_signal), name="signals", daemon=True).start()
@@ -73,6 +77,7 @@ def stopping() -> Iterator[Stopper]:
         signal.set_wakeup_fd(old_wakeup)
         for number, handler in old_handlers.items():
             signal.signal(number, handler)
+        _wakeup_sockets.discard(writer)
         writer.close()
 
 
@@ -103,3 +108,30 @@ def _wait_for_parent_exit() -> None:
     while os.read(0, 4096):
         pass
     os.kill(os.getpid(), signal.SIGTERM)
+
+
+def _leave_to_reader(_number: int, _frame: object) -> None:
+    """Do nothing, because `_read_signals` gets the signal from the wakeup socket."""
+
+
+def _block_signals() -> None:
+    """Delay the signals during a fork, because a child can receive one before it has reset its handlers."""
+    _forking_thread.mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+
+
+def _restore_signal_mask() -> None:
+    signal.pthread_sigmask(signal.SIG_SETMASK, _forking_thread.mask)
+
+
+def _reset_signals_in_child() -> None:
+    """Restore Python's defaults. Otherwise, the child would ignore its signals and pass them to the parent's socket."""
+    if _wakeup_sockets:  # also if the shop's code has replaced our handlers
+        signal.set_wakeup_fd(-1)
+        _wakeup_sockets.clear()
+    for number in STOP_SIGNALS:
+        if signal.getsignal(number) is _leave_to_reader:
+            signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
+    _restore_signal_mask()
+
+
+os.register_at_fork(before=_block_signals, after_in_parent=_restore_signal_mask, after_in_child=_reset_signals_in_child)

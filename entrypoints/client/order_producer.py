@@ -9,6 +9,8 @@ contacting the server. After any error, you can submit the same order again with
 A transport sends the orders, either directly to the database or through the broker, and returns one result per order.
 """
 
+import os
+import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
@@ -26,7 +28,13 @@ from orderwright.application.intake.reply_codec import decode_outcome
 from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.input_types import Document, to_json
-from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
+from orderwright.domain.errors import (
+    BrokerUnavailable,
+    Misconfigured,
+    OutcomeUnknown,
+    StoreUnavailable,
+    UndecodableMessage,
+)
 from orderwright.domain.redaction import redact_repr
 from orderwright.entrypoints.client.redirection import Redirection
 
@@ -35,14 +43,15 @@ if TYPE_CHECKING:
 
 BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000  # so that large orders do not cause a timeout
+_OPENING_TIMEOUT_S = 10.0
 BROKER_SCHEMES = ("amqp", "amqps", "pyamqp", "pgmq")
 
 
 class OrderProducer:
     """A thread-safe client for submitting orders. Unlike `Client`, it can submit them through the message broker.
 
-    Create one per process with `connect`, and close it at shutdown. With a forking server such as Gunicorn, connect
-    after the fork. The producer reconnects automatically, and the order IDs that it returns are in Unicode NFC.
+    Create one with `connect`, and close it at shutdown. After a fork, the child process opens its own connections.
+    The producer reconnects automatically, and the order IDs that it returns are in Unicode NFC.
 
     Prefer the database to a broker, because fewer components are involved. With a broker, orders stay queued but
     unconfirmed while the `orderwright intake` process is down.
@@ -117,7 +126,7 @@ class OrderProducer:
             yield from self._submit(batch)
 
     def close(self) -> None:
-        """Close the producer's connections."""
+        """Close the connections that this process opened."""
         self._transport.close()
 
     def __enter__(self) -> Self:
@@ -138,9 +147,12 @@ class OrderProducer:
         return [next(outcomes) if isinstance(item, _ValidOrder) else item for item in validated]
 
     def _send(self, orders: Sequence["_ValidOrder"]) -> Sequence[Outcome]:
-        if type(self._transport) is DatabaseTransport:  # a subclass may override `submit`
-            return self._transport.accept([order.parsed for order in orders])
-        return self._transport.submit([order.document for order in orders])
+        transport = self._transport
+        if isinstance(transport, _PerProcessTransport):
+            transport = transport.current()
+        if type(transport) is DatabaseTransport:  # a subclass may override `submit`
+            return transport.accept([order.parsed for order in orders])
+        return transport.submit([order.document for order in orders])
 
 
 class Transport(Protocol):
@@ -159,10 +171,18 @@ class Acceptor(Protocol):
 
 def open_transport(url: str | None = None) -> Transport:
     """Open the transport for a database or broker URL. Defaults to the database in the settings."""
+    from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.connection import open_runtime
 
     is_broker = url is not None and urlsplit(url).scheme in BROKER_SCHEMES
     runtime = open_runtime(broker_url=url) if is_broker else open_runtime(database_url=url)
+    # The program may change its environment or its working directory before it forks.
+    settings = runtime.settings.model_copy(update={"data_dir": runtime.settings.data_dir.absolute()})
+    first = _open_transport(runtime, is_broker=is_broker)
+    return _PerProcessTransport(first, lambda: _open_transport(Runtime(settings), is_broker=is_broker))
+
+
+def _open_transport(runtime: "Runtime", *, is_broker: bool) -> Transport:
     try:
         if is_broker:
             return _open_broker_transport(runtime)
@@ -250,6 +270,45 @@ class BrokerTransport:
         if reply is not None:
             reply.set_result(inbound.body)
         inbound.ack()
+
+
+class _PerProcessTransport:
+    """Gives a forked child its own transport on first use.
+
+    A child keeps its parent's transport, because closing it would delete the parent's reply queue.
+    """
+
+    def __init__(self, first: Transport, open_another: Callable[[], Transport]) -> None:
+        self._transports = {os.getpid(): first}
+        self._locks: dict[int, threading.Lock] = {}  # by process ID, because a fork could copy a held lock
+        self._open_another = open_another
+        self._is_closed = False
+
+    def current(self) -> Transport:
+        pid = os.getpid()
+        if pid not in self._transports:
+            self._open(pid)
+        return self._transports[pid]
+
+    def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
+        return self.current().submit(documents)
+
+    def close(self) -> None:
+        self._is_closed = True
+        if transport := self._transports.get(os.getpid()):
+            transport.close()
+
+    def _open(self, pid: int) -> None:
+        if self._is_closed:
+            raise Misconfigured("the producer is closed; create another with OrderProducer.connect()")
+        lock = self._locks.setdefault(pid, threading.Lock())
+        if not lock.acquire(timeout=_OPENING_TIMEOUT_S):
+            raise StoreUnavailable("the producer has not connected yet; it is safe to submit the order again")
+        try:
+            if pid not in self._transports:
+                self._transports[pid] = self._open_another()
+        finally:
+            lock.release()
 
 
 @redact_repr("document")

@@ -1,9 +1,9 @@
 """Execute the Python client's requests directly against PostgreSQL, without an HTTP server."""
 
+import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextvars import copy_context
-from threading import Lock
 from typing import TypeVar
 
 from orderwright.application.api.context import Backend, Context
@@ -31,7 +31,7 @@ class PostgresTransport:
         self._actor = actor
         self._owns_runtime = owns_runtime
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="orderwright-client")
-        self._lock = Lock()
+        self._lock = threading.Lock()
         self._backend: Backend | None = None
 
     def connect(self, timeout: float) -> None:

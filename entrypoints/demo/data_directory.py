@@ -13,6 +13,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
+from orderwright.application.concurrency.close_on_fork import close_on_fork
 from orderwright.application.concurrency.file_lock import try_lock
 from orderwright.application.concurrency.waiting import wait_until
 from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
@@ -59,6 +60,7 @@ def lock_dev_directory(directory: Path) -> Iterator[None]:
     """Lock the directory for `dev`. Raises `Misconfigured` if another `dev` or a demo is using it."""
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / DEV_LOCK_FILE).open("ab") as dev_lock:
+        close_on_fork(dev_lock)
         if not try_lock(dev_lock.fileno()):
             raise Misconfigured(
                 f"orderwright dev is already running in {directory}: stop it, or choose another --data-dir"

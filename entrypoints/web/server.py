@@ -29,6 +29,7 @@ from waitress.server import TcpWSGIServer
 from waitress.task import ErrorTask, ThreadedTaskDispatcher
 
 from orderwright.application.api.error_responses import MEDIA_TYPE, to_problem
+from orderwright.application.concurrency.close_on_fork import close_on_fork
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
@@ -214,6 +215,9 @@ class _Listener(TcpWSGIServer):
     batched_pools: Mapping[str, _Pool]  # by path
     has_refusals = False
 
+    def set_socket_options(self, conn: socket.socket) -> None:
+        super().set_socket_options(close_on_fork(conn))
+
     def add_task(self, task: Any) -> None:  # noqa: ANN401 - a `_Channel`; the type stubs name another class
         task.pool = pool = (task.is_small_post() and self.batched_pools.get(task.path())) or self.task_dispatcher
         task.queued_at, task.is_running, task.has_responded = time.monotonic(), False, False
@@ -301,6 +305,8 @@ class Server:
         self.stopping = Event()
         self._sockets: dict[int, Any] = {}
         self._listener = _listener(application, address, self._sockets, max_body_bytes)
+        listening = close_on_fork(cast("socket.socket", self._listener.socket))
+        listening.set_inheritable(False)  # a socket from the first web process arrives as inheritable
         self._listener.lacks_database = lacks_database
         self._listener.batched_pools = {path: _Pool(BATCHED_THREADS) for path in batched_paths}
         self._next_check_at = self._overloaded_until = 0.0

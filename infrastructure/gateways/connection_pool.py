@@ -8,8 +8,8 @@ Each external service has its own pool, so a slow service cannot use up the conn
 
 import re
 import ssl
+import threading
 from collections.abc import Callable, Mapping
-from threading import BoundedSemaphore, Lock
 from time import monotonic
 from urllib.parse import urlsplit
 
@@ -65,8 +65,8 @@ class ConnectionPool:
         self._headers = headers if callable(headers) else lambda: headers or {}
         _format_headers(self._headers())  # reports an invalid header at startup
         self._content_type = content_type
-        self._slots = BoundedSemaphore(threads)
-        self._lock = Lock()
+        self._slots = threading.BoundedSemaphore(threads)
+        self._lock = threading.Lock()
         self._idle: list[Connection] = []
         self._closed = False
 

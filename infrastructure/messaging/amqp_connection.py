@@ -18,15 +18,17 @@ node, the other connections therefore avoid that node.
 import select
 import socket
 import ssl
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from time import monotonic, sleep
+from time import monotonic
 from urllib.parse import urlsplit
 
 import amqp
 from amqp import spec
 from kombu.transport import pyamqp
 
+from orderwright.application.concurrency.close_on_fork import close_on_fork
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.messaging import BrokerFault, Outbound
 from orderwright.domain.errors import BrokerUnavailable
@@ -75,6 +77,9 @@ class Connection(pyamqp.Connection):
     Channel = Channel
     blocked_reason: str | None = None
 
+    def fileno(self) -> int:
+        return int(self.sock.fileno()) if self.connected else -1
+
     def on_inbound_method(self, channel_id: int, method_sig: Untyped, payload: bytes, content: Untyped) -> Untyped:
         if method_sig == spec.Connection.Blocked:
             self.blocked_reason = bytes(payload[5:]).decode(errors="replace")  # after the method ID and a length byte
@@ -89,7 +94,7 @@ class Transport(pyamqp.Transport):
     latest: Untyped = None
 
     def Connection(self, **options: Untyped) -> Untyped:  # type: ignore[override]  # noqa: N802 - kombu's name
-        self.latest = Connection(**options)
+        self.latest = close_on_fork(Connection(**options))
         return self.latest
 
 
@@ -311,7 +316,7 @@ class AmqpConnection(BrokerConnection):
         lost = [message for message in messages if message.queue in disconnected]
         remaining = [message for message in messages if message.queue not in disconnected]
         for pause_s in SEND_PAUSES_S:
-            sleep(pause_s)
+            time.sleep(pause_s)
             rejected = self.transmit(remaining)
             lost += [message for message in rejected if message.queue in self._unroutable]
             remaining = [message for message in rejected if message.queue not in self._unroutable]

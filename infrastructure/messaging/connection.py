@@ -7,11 +7,11 @@ empty queue, these classes return immediately. The kombu library's default is to
 """
 
 import socket
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from queue import Empty
-from time import sleep
 from typing import Any, ClassVar, TypeAlias
 
 import kombu
@@ -138,7 +138,7 @@ class BrokerConnection(ABC):
         """
         remaining = messages
         for pause_s in SEND_PAUSES_S:
-            sleep(pause_s)
+            time.sleep(pause_s)
             self.declare({message.queue for message in remaining if not message.queue.startswith(REPLY_QUEUE_PREFIX)})
             remaining = self.transmit(remaining)
             self._declared -= {message.queue for message in remaining}

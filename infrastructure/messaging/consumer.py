@@ -10,6 +10,7 @@ isolates such a message: it first finishes all messages in progress, and then ha
 else running. Another crash then affects only the suspect message.
 """
 
+import os
 import selectors
 import threading
 from collections.abc import Callable, Iterable, Sequence
@@ -252,6 +253,7 @@ class KombuConsumer:
         self._on_unreadable = on_unreadable
         self._check = check
         self._stopping = threading.Event()
+        self._pid = os.getpid()  # with gevent, the thread survives a fork, and must not take its parent's messages
         self._waker = Waker()
         self._connection: BrokerConnection | None = None
         self._thread: threading.Thread | None = None
@@ -291,7 +293,7 @@ class KombuConsumer:
     def _run(self, handlers: Handlers) -> None:
         backoff = Backoff()
         try:
-            while not self._stopping.is_set():
+            while not self._stopping.is_set() and os.getpid() == self._pid:
                 self.last_loop_at = monotonic()
                 if self._run_session(handlers):
                     backoff.reset()
@@ -306,7 +308,7 @@ class KombuConsumer:
         try:
             session.open(self._queues, prefetch=self._prefetch, guard=self._guard)
             self.connected = True
-            while not self._stopping.is_set():
+            while not self._stopping.is_set() and os.getpid() == self._pid:
                 reach("consuming")
                 self.last_loop_at = monotonic()
                 session.run_once(paused=self._paused)
@@ -316,8 +318,9 @@ class KombuConsumer:
             connection.close()
             session.collect()
         except Exception as error:  # noqa: BLE001 - reconnect after any error
-            log.warning("connection to the broker failed: %s", connection.explain(error).reason, throttle=True)
-            connection.mark_node_failed()
+            if os.getpid() == self._pid:
+                log.warning("connection to the broker failed: %s", connection.explain(error).reason, throttle=True)
+                connection.mark_node_failed()
             session.collect()
         finally:
             self.connected = False

@@ -6,13 +6,14 @@ reduces database load: it uses one connection, batches its writes, and reads onl
 
 import logging
 import re
+import time
 from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext, suppress
 from math import inf
 from queue import Empty
-from time import monotonic, sleep
+from time import monotonic
 
 import kombu.message
 import kombu.transport.pgmq as kombu_pgmq
@@ -324,7 +325,7 @@ class PgmqConnection(VirtualConnection):
         while fault := self._table_lock():
             if monotonic() >= deadline:
                 raise fault
-            sleep(LOCK_POLL_INTERVAL_S)
+            time.sleep(LOCK_POLL_INTERVAL_S)
         depths: dict[str, int | None] = dict.fromkeys(queues)
         with suppress(psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName):
             depths.update(link.execute(LENGTHS, [list(queues)]))

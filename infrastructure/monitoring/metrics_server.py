@@ -9,6 +9,7 @@ from functools import cache
 
 from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
 
+from orderwright.application.concurrency.close_on_fork import close_on_fork
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, TrackedHeartbeat
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
@@ -34,6 +35,7 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
             "metrics_address: every port in the configured range is in use; each process on this host needs its own "
             f"port, so set a larger range, such as {host}:{ports[0]}-{ports[-1] + 10}"
         )
+    close_on_fork(server.socket)
     log.info("serving metrics", url=f"http://{host}:{server.server_port}/metrics")
     try:
         yield registry

@@ -3,10 +3,10 @@
 Queries normally go to the read replica. They go to the primary if the replica is unconfigured, unreachable or lagging.
 """
 
+import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from threading import Lock
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from orderwright.application.diagnostics.logger import get_logger
@@ -58,7 +58,7 @@ class ReplicaRouter:
         self._settings = settings
         self._primary = primary
         self._exit_stack = exit_stack
-        self._lock = Lock()  # concurrent first requests must share their connections
+        self._lock = threading.Lock()  # concurrent first requests must share their connections
         self._warned = False
         self._queries: dict[str, ReadModelQueries] = {}
         url = settings.replica_url

@@ -68,37 +68,47 @@ class Deadline:
 
 
 class Watchdog:
-    """Background thread that enforces all socket deadlines of the process."""
+    """Enforces all socket deadlines of the process."""
 
     def __init__(self) -> None:
         self.reset()
 
     def reset(self) -> None:
         """Forget the thread and all deadlines. After a fork, they belong to the parent."""
-        self._lock = threading.Lock()
-        self._changed = threading.Condition(self._lock)
-        self._heap: list[tuple[float, int, Deadline]] = []
-        self._sequence = count()
-        self._compact_above = _MIN_COMPACTION_SIZE
-        self._wakes_at = inf
-        self._thread: threading.Thread | None = None
+        self._timers: list[_Timer] = []  # if several threads add one at once, all use the first
 
     @contextmanager
     def limit(self, sock_or_fd: socket.socket | int | None, seconds: float) -> Iterator[Deadline]:
         """Shut the socket down unless the block exits within `seconds`. Pass None to attach it later with `watch`."""
-        limit = Deadline(time.monotonic() + seconds, self._lock)
+        if not self._timers:
+            self._timers.append(_Timer())
+        timer = self._timers[0]
+        limit = Deadline(time.monotonic() + seconds, timer.lock)
         sock = os.dup(sock_or_fd) if isinstance(sock_or_fd, int) else sock_or_fd
         try:
             if sock is not None:
                 limit.watch(sock)
-            self._add(limit)
+            timer.add(limit)
             yield limit
         finally:
             limit.finish()
             if isinstance(sock, int):
                 os.close(sock)
 
-    def _add(self, limit: Deadline) -> None:
+
+class _Timer:
+    """The watchdog's thread and deadlines. It is created on first use, because gevent may patch locks after a fork."""
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self._changed = threading.Condition(self.lock)
+        self._heap: list[tuple[float, int, Deadline]] = []
+        self._sequence = count()
+        self._compact_above = _MIN_COMPACTION_SIZE
+        self._wakes_at = inf
+        self._thread: threading.Thread | None = None
+
+    def add(self, limit: Deadline) -> None:
         with self._changed:
             if self._thread is None:
                 self._thread = OwnThread(target=self._run, name="deadline-watchdog", daemon=True)

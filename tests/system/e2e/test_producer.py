@@ -59,10 +59,10 @@ def test_producer_needs_only_a_url(url: str, database: str, program: Program, em
             producer.submit(document(order_id="P-1", note="other"))
         orders = [document(order_id=f"P-{number}") for number in range(1, 151)]
         outcomes = list(producer.submit_many([*orders, document(order_id="P-0", total=1)]))
-        reply_to = getattr(producer._transport, "_reply_to", None)
+        reply_to = getattr(producer._transport.current(), "_reply_to", None)
     assert [type(outcome) for outcome in outcomes] == [AlreadyKnown, *[Accepted] * 149, Refused]
     assert sorted(stored(database)) == sorted(f"P-{number}" for number in range(1, 151))
-    assert isinstance(producer._transport, BrokerTransport) == (reply_to is not None)
+    assert isinstance(producer._transport.current(), BrokerTransport) == (reply_to is not None)
     assert not reply_queue_exists(reply_to, url, database)
     assert list(empty_directory.iterdir()) == [], "the producer must not start an embedded server"
 

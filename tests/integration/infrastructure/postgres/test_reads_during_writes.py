@@ -2,6 +2,7 @@
 
 from contextlib import closing
 from datetime import timedelta
+from types import SimpleNamespace
 
 import psycopg
 import pytest
@@ -33,7 +34,9 @@ def test_a_write_in_progress_does_not_change_the_result(database, monkeypatch, r
     store_events(database, generate_history(21, 200).appended)
     with closing(PostgresStore(database)) as store, psycopg.connect(database) as writer:
         writer.execute("SELECT pg_advisory_xact_lock_shared(7301, 1)")  # the lock that every append holds
-        monkeypatch.setattr("orderwright.application.feed.reader.sleep", lambda _: writer.rollback())
+        monkeypatch.setattr(
+            "orderwright.application.feed.reader.time", SimpleNamespace(sleep=lambda _: writer.rollback())
+        )
         result = read(store, database)
         writer.rollback()
         assert result

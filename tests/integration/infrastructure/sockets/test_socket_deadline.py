@@ -89,7 +89,7 @@ def test_finished_deadlines_are_removed_from_the_heap(watchdog: Watchdog, pair: 
     for _ in range(10_000):
         with watchdog.limit(pair[0], 600):
             pass
-    assert len(watchdog._heap) < 3000
+    assert len(watchdog._timers[0]._heap) < 3000
 
 
 def test_many_threads_share_one_watchdog(watchdog: Watchdog) -> None:
