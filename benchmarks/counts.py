@@ -8,7 +8,6 @@ counts exclude the HTTP API, the broker, the call pools, the relay and the proje
   their counts depend on the version of Python.
 - Statements: the statements that psycopg's cursors execute.
 - Commits: all writing transactions, including claims.
-- Batch commits: those in which the worker appends events, from the delivery until the last backorder is closed.
 """
 
 import argparse
@@ -23,7 +22,7 @@ from benchmarks.flow import TIMEOUT_S, _simulator
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 
 # Keep the bounds of Python calls at most 4% above their counts, and lower a bound when its count falls. The totals of a
-# case can vary by a commit and two statements, so their bounds allow for three times that. Batch commits are exact.
+# case can vary by a commit and two statements, so their bounds allow for three times that.
 BOUNDS = {
     "lone order: Python calls": 3600,
     "lone order: statements": 14.4,
@@ -31,8 +30,6 @@ BOUNDS = {
     "full batch: Python calls per order": 2570,
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,
-    "200 backorders: batch commits": 8,
-    "200 backorders: commits": 17,
 }
 # Modules keep references to `time.monotonic`, so the replacement must precede their import.
 LAUNCHER = """

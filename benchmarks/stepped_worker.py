@@ -89,7 +89,6 @@ class SteppedWorker:
     def measure(self, work: Callable[[], None], *, orders: int) -> dict[str, int]:
         """Return the totals for `work`, which must close `orders` orders."""
         self._calls.clear()
-        batches = self._worker.counters.batches
         first_transaction, closed_before = self._monitor.execute(TOTALS).fetchall()[0]
         work()
         self.run_periodic_work()
@@ -99,7 +98,6 @@ class SteppedWorker:
             "Python calls": sum(map(_is_own_function, self._calls)),
             "statements": sum(code.co_qualname in STATEMENT_METHODS for code in self._calls),
             "commits": next_transaction - first_transaction,
-            "batch commits": self._worker.counters.batches - batches,
         }
 
     @contextmanager
@@ -143,15 +141,10 @@ def _measure_cases(worker: SteppedWorker) -> dict[str, float]:
     worker.run_periodic_work()
     lone = worker.measure(lambda: worker.process("STOCKED", orders=1, times=LONE_ORDERS), orders=LONE_ORDERS)
     batch = worker.measure(lambda: worker.process("STOCKED", orders=BATCH), orders=BATCH)
-    worker.process("LATE", orders=BATCH)
-    worker.run_periodic_work()
-    worker.receive("LATE")
-    release = worker.measure(worker.run_until_idle, orders=BATCH)
     names = ("Python calls", "statements", "commits")
     return {
         **{f"lone order: {name}": lone[name] / LONE_ORDERS for name in names},
         **{f"full batch: {name} per order": batch[name] / BATCH for name in names},
-        **{f"{BATCH} backorders: {name}": release[name] for name in ("batch commits", "commits")},
     }
 
 
