@@ -3,12 +3,17 @@
 Two workers and a relay process a steady stream of orders against the HTTP simulator. During the outage, either all
 payment operations return 503 or all services refuse connections. The results come from the simulator's call log and the
 database: dead letters, attempts consumed, calls admitted while the circuit breaker was half-open, the peak call rate
-after the outage relative to normal, and how quickly the backlog drained.
+after the outage relative to normal, and how quickly the backlog drained. The backlog consists of the orders that arrived
+before the breaker admitted calls again, and has drained when all of them are authorized. Checkouts are the orders that
+arrive in between.
+
+With `--compare`, another commit runs the same case at the same time, so that both runs see the same machine load.
 """
 
 import argparse
 import json
 import os
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -17,8 +22,9 @@ import threading
 import time
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Literal
@@ -43,14 +49,24 @@ TICK_S = 0.1
 WARMUP_ORDERS = 10  # processed before timing starts, so that all processes are running
 LAG_S = 0.6  # time for a circuit breaker change to reach every process
 TIMEOUT_S = 600.0
+CHECKOUT_S = 5.0  # how long the manual's checkout waits for the payment
+BULK_ORDERS = 100
+AUTHORIZATION_TIMES = """
+    SELECT date_part('epoch', placed.recorded_at), date_part('epoch', authorized.recorded_at)
+    FROM events placed JOIN events authorized ON authorized.stream = replace(placed.stream, 'order-', 'payment-')
+    WHERE placed.type = 'OrderPlaced' AND authorized.type = 'Authorized'"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """Outage parameters. `rate` is in orders per second; the outage starts after `before_s` and lasts `outage_s`."""
+    """Outage parameters. `rate` is in orders per second; the outage starts after `before_s` and lasts `outage_s`.
+
+    In addition to the steady `orders`, `waiting` orders arrive in bulk during the outage.
+    """
 
     kind: Literal["503", "refused"]
     orders: int = 2000
+    waiting: int = 0
     rate: float = 20.0
     before_s: float = 25.0
     outage_s: float = 60.0
@@ -81,6 +97,10 @@ class Figures:
     drain_ratio: float
     back_after_s: float
     drain_s: float
+    recovery_s: float
+    backlog_s: float
+    checkouts: int
+    prompt_percent: float
 
 
 def measure(case: Case, dsn: str, directory: Path) -> Figures:
@@ -101,25 +121,32 @@ def measure(case: Case, dsn: str, directory: Path) -> Figures:
         arrivals.start()
         _wait(case.before_s)
         down_at = time.time()
-        consumed = _outage(case, simulator, dsn)
+        consumed = _outage(case, simulator, runtime, dsn)
         back_at = time.time()
-        _await_closed(dsn, case.orders)
+        _await_closed(dsn, case.orders + case.waiting)
         arrivals.join()
         closed_at = time.time()
         transitions = _transitions(dsn)
         dead = _scalar(dsn, "SELECT count(*) FROM dead_letters")
-    times = Times(began=began, down=down_at, back=back_at, closed=closed_at)
+        with psycopg.connect(dsn) as connection:
+            orders = connection.execute(AUTHORIZATION_TIMES).fetchall()
+    times = Times(began=began, down=down_at, back=back_at, closed=closed_at, orders=orders)
     return _figures(case, simulator.ledger, times, transitions, dead=dead, consumed=consumed)
 
 
-def _outage(case: Case, simulator: "Simulator", dsn: str) -> int:
+def _outage(case: Case, simulator: "Simulator", runtime: Runtime, dsn: str) -> int:
     """Run the outage. Return the attempts that retries use in its last quarter, when the breaker is open."""
     if case.kind == "refused":
         simulator.kill()
     else:
         simulator.behave(faults_of={name: {"unavailable": 1.0} for name in (*PAYMENT, "inquire")})
     retries = "SELECT coalesce(sum(cardinality(failed_at[2:])), 0) FROM step_runs"
-    _wait(case.outage_s * 0.75)
+    last_quarter_at = time.monotonic() + case.outage_s * 0.75
+    _wait(case.outage_s * 0.25)
+    end = case.orders + case.waiting
+    for first in range(case.orders, end, BULK_ORDERS):
+        _place_orders(runtime, first, min(end, first + BULK_ORDERS))
+    _wait(last_quarter_at - time.monotonic())
     before = _scalar(dsn, retries)
     _wait(case.outage_s * 0.25)
     consumed = _scalar(dsn, retries) - before
@@ -161,6 +188,7 @@ class Times:
     down: float
     back: float
     closed: float
+    orders: Sequence[tuple[float, ...]]  # when each order was placed and authorized
 
     def normal(self, call_log: CallLog) -> float:
         """Return calls per second before the outage, excluding warm-up."""
@@ -183,6 +211,8 @@ def _figures(
     peaks = {name: log.busiest_second(times.back, times.closed) for name, log in call_logs.items()}
     ratios = {name: peak / times.normal(call_logs[name]) for name, peak in peaks.items()}
     other = max(set(SERVICES) - {case.service}, key=lambda name: ratios[name])
+    backlog_end = max(authorized for placed, authorized in times.orders if placed < released)
+    waits_s = [authorized - placed for placed, authorized in times.orders if released <= placed < backlog_end]
     return Figures(
         kind=case.kind,
         dead=dead,
@@ -197,6 +227,10 @@ def _figures(
         drain_ratio=len(call_log.between(released, drained)) / (drained - released) / normal,
         back_after_s=released - times.back,
         drain_s=times.closed - times.back,
+        recovery_s=drained - released,
+        backlog_s=backlog_end - released,
+        checkouts=len(waits_s),
+        prompt_percent=100 * sum(wait_s <= CHECKOUT_S for wait_s in waits_s) / max(1, len(waits_s)),
     )
 
 
@@ -317,6 +351,10 @@ ROWS = (
     ("drain, relative to normal", "drain_ratio", "0.7 at least"),
     ("seconds until released", "back_after_s", ""),
     ("seconds until all closed", "drain_s", ""),
+    ("seconds recovering", "recovery_s", ""),
+    ("seconds to authorize backlog", "backlog_s", ""),
+    ("checkouts meanwhile", "checkouts", ""),
+    ("  % authorized within 5 s", "prompt_percent", "95 at least"),
 )
 
 
@@ -329,19 +367,48 @@ def show(results: Sequence[Figures]) -> None:
         out(f"{title:32}{cells}   {target}\n")
 
 
+def _measure_commit(case: Case, commit: str) -> Figures:
+    """Run this file in a copy of the commit, which supplies the product and its migrations."""
+    with tempfile.TemporaryDirectory(prefix="ow-outage-") as checkout:
+        archive = subprocess.check_output(["git", "archive", commit], cwd=Path(__file__).parents[1])
+        subprocess.run(["tar", "--extract", "--directory", checkout], input=archive, check=True)
+        shutil.copy(__file__, Path(checkout, "benchmarks"))
+        output = Path(checkout, "figures.json")
+        command = [sys.executable, "-m", "benchmarks.outage", f"--output={output}", f"--kind={case.kind}"]
+        command += [f"--orders={case.orders}", f"--waiting={case.waiting}"]
+        command += [f"--rate={case.rate}", f"--outage-s={case.outage_s}"]
+        subprocess.run(command, cwd=checkout, env={**os.environ, "PYTHONPATH": f"{checkout}/src"}, check=True)
+        [figures] = json.loads(output.read_text())
+    return replace(Figures(**figures), kind=commit)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.outage", description=__doc__)
     parser.add_argument("--orders", type=int, default=2000)
     parser.add_argument("--rate", type=float, default=20.0)
     parser.add_argument("--outage-s", type=float, default=60.0)
     parser.add_argument("--kind", choices=["503", "refused"], action="append")
+    parser.add_argument("--waiting", type=int, default=0, help="further orders that arrive during the outage")
+    parser.add_argument("--compare", metavar="COMMIT", help="the commit to compare with")
+    parser.add_argument("--output", type=Path, help="write the results to this JSON file instead of printing them")
     options = parser.parse_args()
     results = []
     for kind in options.kind or ["503", "refused"]:
-        case = Case(kind=kind, orders=options.orders, rate=options.rate, outage_s=options.outage_s)
-        with fresh_database() as dsn, tempfile.TemporaryDirectory(prefix="ow-outage-") as directory:
-            results.append(measure(case, dsn, Path(directory)))
-    show(results)
+        case = Case(
+            kind=kind, orders=options.orders, waiting=options.waiting, rate=options.rate, outage_s=options.outage_s
+        )
+        with ThreadPoolExecutor() as pool:
+            baseline = pool.submit(_measure_commit, case, options.compare) if options.compare else None
+            with fresh_database() as dsn, tempfile.TemporaryDirectory(prefix="ow-outage-") as directory:
+                results.append(measure(case, dsn, Path(directory)))
+        if baseline:
+            ratio = results[-1].backlog_s / baseline.result().backlog_s
+            sys.stdout.write(f"{kind}: the backlog takes {ratio:.2f} times as long as on {options.compare}\n")
+            results.append(baseline.result())
+    if options.output:
+        options.output.write_text(json.dumps([asdict(result) for result in results]))
+    else:
+        show(results)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,8 @@ States:
 - Closed: workers call the service normally.
 - Open: workers make no calls. The breaker becomes half-open after a timeout, which grows until a probe succeeds.
 - Half-open: workers make a few trial calls (probes) at a time. If none succeeds, the breaker reopens.
-- Recovering: workers process the backlog at a limited rate, retries last. The breaker closes when the backlog is empty.
+- Recovering: workers process the backlog at a limited rate, new orders first and retries last. The breaker closes when
+  the backlog is empty.
 
 An operator can force a breaker open or closed, either for a fixed time or indefinitely.
 

@@ -147,7 +147,11 @@ def _restriction(step: StepQueueStats, breakers: Sequence[BreakerView], live: Ef
     service = max(waits, key=waits.__getitem__)
     if step.step in live.paused:
         return Bottleneck(f"the {step.step} step is paused", "to resume the step, remove it from the `paused` setting")
-    if any(breaker.dependency == service and breaker.state is not State.CLOSED for breaker in breakers):
+    state = next((breaker.state for breaker in breakers if breaker.dependency == service), State.CLOSED)
+    if state is State.RECOVERING:
+        why = f"the backlog of the {service} service: its circuit breaker is recovering, and raises the load gradually"
+        return Bottleneck(why, "wait; `orderwright breakers list` shows how many jobs remain")
+    if state is not State.CLOSED:
         return Bottleneck(
             f"the {service} service: its circuit breaker restricts calls", "run `orderwright breakers list` for details"
         )

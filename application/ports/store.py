@@ -292,6 +292,14 @@ class JobQueue(LeaseOwnerRegistry, Protocol):
     ) -> Sequence[Job]:
         """Claim due jobs, oldest first, even after a recent wake-up. With `untried`, skip jobs that have failed."""
 
+    def claim_new_orders(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
+    ) -> Sequence[Job]:
+        """Claim due jobs of the orders accepted within `max_age`, newest first. Skip jobs that have failed."""
+
+    def has_jobs_due_before(self, steps: Sequence[Step], time: datetime) -> bool:
+        """Return whether a job that became due before this past time still waits. Ignore suspected poison jobs."""
+
     def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim the newest due jobs that have not failed, and then those that began to fail last."""
 

@@ -49,6 +49,16 @@ class PostgresJobQueue:
         arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
         return self._claim("claim_oldest", arguments | {"untried": untried})
 
+    def claim_new_orders(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
+    ) -> Sequence[Job]:
+        arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
+        return self._claim("claim_new_orders", arguments | {"max_age": max_age})
+
+    def has_jobs_due_before(self, steps: Sequence[Step], time: datetime) -> bool:
+        arguments = {**filter_arguments(steps), "time": time, "ahead": WAKEUP_INTERVAL}
+        return bool(self._rows("has_jobs_due_before", arguments))
+
     def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
         return self._claim("claim_probes", arguments)

@@ -93,6 +93,11 @@ def _breaker_items(breakers: BreakerControl) -> Iterator[AttentionItem]:
                 actions.append(Action(ActionName.SHOW_ORDER, outage.order_id))
                 if breaker.state is State.HALF_OPEN:  # its own reason is only that the open timeout elapsed
                     state = Text(state, f"; the calls fail with {outage.error}")
+            elif breaker.state is State.RECOVERING:
+                advice = (
+                    f"Wait while the workers send the backlog to {service} at a limited rate. "
+                    "The breaker closes when the backlog is empty."
+                )
         yield AttentionItem(
             kind=Kind.BREAKER,
             key=name,

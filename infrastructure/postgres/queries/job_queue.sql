@@ -29,6 +29,41 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
     clock_timestamp()
 
+-- name: claim_new_orders
+-- Sorts only the jobs of new orders. A job's wake-up never precedes its due time, which bounds the index scan.
+WITH due AS (
+    SELECT r.order_id, r.step, r.part, r.ordinal
+    FROM step_runs r
+    WHERE r.state = 'ready'
+      AND r.wake_at BETWEEN statement_timestamp() - %(max_age)s::interval AND statement_timestamp() + %(ahead)s
+      AND r.due_at BETWEEN statement_timestamp() - %(max_age)s::interval AND clock_timestamp()
+      AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+      AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
+      AND NOT job_has_failed(r.failed_at, r.last_error)
+      AND (SELECT e.recorded_at FROM events e WHERE e.stream = 'order-' || r.order_id AND e.version = 1)
+          >= statement_timestamp() - %(max_age)s::interval
+    ORDER BY r.due_at DESC
+    LIMIT %(limit)s
+    FOR UPDATE SKIP LOCKED
+)
+UPDATE step_runs r
+SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = nextval('epochs'),
+    first_tried_at = coalesce(r.first_tried_at, clock_timestamp()), parked_on = NULL, lost_by = NULL
+FROM due
+WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
+RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
+    clock_timestamp()
+
+-- name: has_jobs_due_before
+SELECT true
+FROM step_runs r
+WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at < %(time)s
+  AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+  AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+ORDER BY r.wake_at
+LIMIT 1
+
 -- name: claim_probes
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal

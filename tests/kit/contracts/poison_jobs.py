@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from tests.kit.contracts.job_queue import ALL_STEPS, WorkerFixtures
-from tests.kit.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
+from tests.kit.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, place, row, run_key, settle
 
 
 class PoisonJobContract(WorkerFixtures):
@@ -92,6 +92,27 @@ class PoisonJobContract(WorkerFixtures):
         assert [run.key.order_id for run in store.claim_probes(1, [Step.LABEL], holder)] == ["o3"]
         assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder, untried=True)} == {"o1", "o2"}
         assert [run.key.order_id for run in store.claim_probes(1, [Step.LABEL], holder)] == ["unreachable"]
+
+    def test_new_orders_are_claimed_newest_first_unless_they_have_failed(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        place(store, run_key("old"))
+        advance(2 * HOUR)
+        for order_id in ("o1", "o2", "failed"):
+            place(store, run_key(order_id))
+            advance(HOUR / 60)
+        place(store, run_key("other", Step.RISK))
+        settle(store, claim(store, run_key("failed"), holder), "ready")
+        claims = [store.claim_new_orders(1, [Step.LABEL], holder, max_age=HOUR) for _ in range(3)]
+        assert [[job.key.order_id for job in jobs] for jobs in claims] == [["o2"], ["o1"], []]
+
+    def test_only_a_waiting_job_counts_as_due_before_a_time(self, store: Store, holder: LeaseOwner) -> None:
+        enqueue(store, run_key(), due=store.now() - HOUR)
+        assert store.has_jobs_due_before([Step.LABEL], store.now())
+        assert not store.has_jobs_due_before([Step.LABEL], store.now() - 2 * HOUR)
+        assert not store.has_jobs_due_before([Step.RISK], store.now())
+        claim(store, run_key(), holder)
+        assert not store.has_jobs_due_before([Step.LABEL], store.now())
 
 
 def crash(store: Store, advance: Advance, key: JobKey, *, times: int) -> None:

@@ -101,6 +101,12 @@ def enqueue(store: Store, *keys: JobKey, due: datetime | None = None) -> None:
     assert outcomes(store.append([queue_request(new_jobs=[DesiredJob(key, due) for key in keys])])) == ["appended"]
 
 
+def place(store: Store, key: JobKey) -> None:
+    """Start the order's stream, and enqueue the job."""
+    request = append_request({}, (f"order-{key.order_id}", "placed"), new_jobs=[DesiredJob(key)])
+    assert outcomes(store.append([request])) == ["appended"]
+
+
 def claim(store: Store, key: JobKey, holder: LeaseOwner) -> Job:
     """Claim the run, which must be due."""
     [run] = [run for run in store.claim([key.order_id], [key.step], holder) if run.key == key]

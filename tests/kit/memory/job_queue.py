@@ -42,6 +42,10 @@ class MemoryJobQueue:
             rows = self._work.untried(steps) if untried else self._work.due(self._work.rows(), steps)
             return self._claim(sorted(rows, key=lambda row: row.wake_at)[:limit], holder)
 
+    def has_jobs_due_before(self, steps: Sequence[Step], time: datetime) -> bool:
+        with self._changes.atomic():
+            return any(row.due_at < time for row in self._work.due(self._work.rows(), steps))
+
     def claim_probes(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             untried = set(self._work.untried(steps))

@@ -12,6 +12,8 @@ from datetime import datetime, timedelta
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.errors import Poison
+from orderwright.domain.process import order_stream
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.serialization import codec
 from tests.kit.memory.append_results import StoreLookups, compute_results
@@ -63,6 +65,19 @@ class MemoryStore(MemoryJobQueue):
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         with self._changes.atomic():
             return self._log.read(streams)
+
+    def claim_new_orders(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
+    ) -> Sequence[Job]:
+        with self._changes.atomic():
+            cutoff = self._clock() - max_age
+
+            def is_new(order_id: str) -> bool:
+                events = self._log.read({order_stream(order_id): 0})
+                return bool(events) and events[0].recorded_at >= cutoff
+
+            rows = [row for row in self._work.untried(steps) if row.due_at >= cutoff and is_new(row.key.order_id)]
+            return self._claim(sorted(rows, key=lambda row: row.due_at, reverse=True)[:limit], holder)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
         with self._changes.atomic():

@@ -7,6 +7,7 @@ import msgspec
 import psycopg
 import pytest
 
+from orderwright.application.breakers.model import Breaker, State
 from orderwright.application.breakers.service_health import ServiceHealth
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain import outside
@@ -240,6 +241,15 @@ def test_the_migration_gives_an_item_of_an_earlier_release_its_values(operator):
     operator.items()
     [row] = json.loads(operator.run("attention list --json").stdout)
     assert [value["time"] for value in row["values"]] == ["2100-01-01T20:00:00Z"]
+
+
+def test_doctor_does_not_blame_a_service_whose_backlog_is_draining(operator):
+    store = operator.runtime.queries.breakers.store
+    now, _ = store.read()
+    breaker = Breaker(dependency="payment", state=State.RECOVERING, since=now)
+    assert store.compare_and_set(breaker, [], process="test")
+    findings = {finding.check: finding for finding in health_checks(operator.runtime).data["attention"]()}
+    assert "backlog" in findings["breaker payment"].fix
 
 
 def test_the_alert_for_a_breaker_can_be_stored(operator):

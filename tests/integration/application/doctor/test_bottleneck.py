@@ -34,6 +34,7 @@ def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
         ({"rates": {"payment": 20}}, "rates.payment allows 20 jobs"),
         ({"rates": {"mail": 20}}, "the workers"),
         ({"state": State.OPEN}, "circuit breaker"),
+        ({"state": State.RECOVERING}, "recovering"),
         ({"saturated": [SaturatedService("risk", 5, 1.0, "latency"), CARRIER, CARRIER]}, "32, and the call_threads"),
         ({"saturated": [CARRIER._replace(cause="worker")]}, "the workers"),
     ],

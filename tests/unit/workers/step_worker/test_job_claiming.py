@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.breakers.model import Breaker, State
+from orderwright.application.breakers.model import NEVER, Breaker, State
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
@@ -15,7 +15,7 @@ from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claim
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox, WakeUp
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from tests.kit.contracts.store_helpers import settle
+from tests.kit.contracts.store_helpers import place, settle
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore
 
@@ -27,9 +27,10 @@ class PaymentLimited(AllClosed):
         self.grants_per_request = 4
         self.returned = 0
         self.state = State.CLOSED
+        self.since = NEVER
 
     def cached(self, dependency: str, /) -> Breaker:
-        return Breaker(dependency=dependency, state=self.state)
+        return Breaker(dependency=dependency, state=self.state, since=self.since)
 
     def limited(self) -> frozenset[str]:
         return frozenset({"payment"})
@@ -82,6 +83,14 @@ class Worker:
 
     def want(self, step: Step, count: int) -> None:
         self.store.enqueue_missing([DesiredJob(JobKey(f"{step}-{number:03}", step)) for number in range(count)])
+
+    def place(self, step: Step, prefix: str, count: int = 1, *, age_s: float = 0.001) -> None:
+        for number in range(count):
+            place(self.store, JobKey(f"{prefix}-{number:03}", step))
+        self.clock.advance(timedelta(seconds=age_s))
+
+    def claimed(self, prefix: str) -> int:
+        return sum(key.order_id.startswith(prefix) for key in self.in_flight.held)
 
     def poll(self, times: int) -> Counter[str]:
         for _ in range(times):
@@ -208,3 +217,57 @@ def test_other_jobs_run_between_crash_suspects() -> None:
     finish_slowly(worker)
     assert worker.poll(5) == {"label": 1}
     assert worker.claims.may_continue_orders()
+
+
+@pytest.mark.parametrize("state", [State.RECOVERING, State.CLOSED])
+def test_new_orders_go_ahead_of_the_backlog_of_an_outage(worker: Worker, state: State) -> None:
+    worker.place(Step.AUTHORIZE, "old", 20, age_s=15)
+    worker.breakers.state = state
+    worker.breakers.since = worker.clock()
+    worker.place(Step.AUTHORIZE, "new", 3)
+    worker.poll(1)
+    assert (worker.claimed("new"), worker.claimed("old")) == (3, 1)
+
+
+def test_a_new_order_goes_ahead_of_a_backlog_that_only_the_workers_capacity_limits() -> None:
+    worker = Worker(in_flight=8)
+    worker.place(Step.RISK, "old", 40, age_s=15)
+    worker.breakers.since = worker.clock()
+    worker.poll(1)
+    worker.place(Step.RISK, "new")
+    worker.in_flight.clear()
+    worker.poll(1)
+    assert worker.claimed("new") == 1
+
+
+def test_orders_keep_their_sequence_in_a_backlog_that_began_after_the_outage(worker: Worker) -> None:
+    worker.breakers.since = worker.clock()
+    worker.place(Step.AUTHORIZE, "old", 20, age_s=15)
+    worker.place(Step.AUTHORIZE, "new")
+    worker.poll(1)
+    assert (worker.claimed("new"), worker.claimed("old")) == (0, 4)
+
+
+def test_the_next_job_of_an_old_order_does_not_go_ahead(worker: Worker) -> None:
+    worker.breakers.state = State.RECOVERING
+    worker.place(Step.RISK, "old", age_s=15)
+    worker.place(Step.AUTHORIZE, "new", 4)
+    worker.store.enqueue_missing([DesiredJob(JobKey("old-000", Step.AUTHORIZE))])
+    worker.poll(1)
+    assert worker.claimed("new") == 4
+
+
+def test_the_backlog_drains_while_new_orders_could_use_every_grant(worker: Worker) -> None:
+    worker.breakers.state = State.RECOVERING
+    worker.place(Step.AUTHORIZE, "old", 8, age_s=15)
+    worker.place(Step.AUTHORIZE, "new", 100)
+    worker.poll(20)
+    assert (worker.claimed("new"), worker.claimed("old")) == (72, 8)
+
+
+def test_new_orders_use_the_turn_of_their_step(worker: Worker) -> None:
+    worker.breakers.state = State.RECOVERING
+    worker.want(Step.AUTHORIZE, 20)
+    worker.want(Step.CAPTURE, 20)
+    worker.place(Step.AUTHORIZE, "new", 2)
+    assert worker.poll(1) == {"authorize": 2, "capture": 2}
