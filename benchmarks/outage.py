@@ -346,7 +346,7 @@ ROWS = (
     ("probes beyond 3 per phase", "spare_probes", "100 at most"),
     ("normal calls/s", "normal_per_s", ""),
     ("peak calls/s after outage", "peak", ""),
-    ("  relative to normal", "peak_ratio", "1.5 at most"),
+    ("  relative to normal", "peak_ratio", "1.5 at most, without --waiting"),
     ("  worst other service", "other", ""),
     ("drain, relative to normal", "drain_ratio", "0.7 at least"),
     ("seconds until released", "back_after_s", ""),
