@@ -5,10 +5,10 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from contextvars import ContextVar
-from copy import copy
 from logging.handlers import QueueHandler
 
 from orderwright.application.diagnostics.log_fields import Entry
+from orderwright.application.diagnostics.queued_records import hide_exception
 
 LOGGER_NAME = "orderwright"
 RECORD_ATTRIBUTES = frozenset({*vars(logging.LogRecord("", 0, "", 0, "", (), None)), "message", "asctime"})
@@ -69,11 +69,4 @@ def _call_trackers(record: logging.LogRecord) -> None:
     for handler in handlers_for(record):
         if not is_console(handler):
             with suppress(Exception):
-                handler.handle(_without_exception(record) if isinstance(handler, QueueHandler) else record)
-
-
-def _without_exception(record: logging.LogRecord) -> logging.LogRecord:
-    """Keep only the text of the frames, because a console behind a queue could print the exception's message."""
-    record = copy(record)
-    record.exc_info = None
-    return record
+                handler.handle(hide_exception(record) if isinstance(handler, QueueHandler) else record)

@@ -186,6 +186,15 @@ def test_a_queued_handler_blocks_no_step_and_only_sentry_gets_the_message(progra
     assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
 
 
+@pytest.mark.parametrize("handler", ["logging.handlers.QueueHandler", "Unformatted"])
+def test_a_sentry_handler_behind_a_queue_gets_the_exception(program, client, handler):
+    sentry = sentry_setup().replace("event_level=logging.ERROR", "event_level=None")
+    queue = QUEUE.replace("*consoles,", "*consoles, sentry_sdk.integrations.logging.EventHandler(),")
+    setup = f"{sentry}{queue}logging.root.handlers[:] = [{handler}(records)]"
+    assert EMAIL not in run_step(program, client, setup, until="the listener has the record")
+    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
+
+
 def test_orders_continue_while_the_log_disk_is_full(program, client):
     (program.folder / "shop.py").write_text(STEP.replace("raise ValueError", "open('booked', 'w').write"))
     (program.folder / "shop_logging.py").touch()
