@@ -18,8 +18,8 @@ from orderwright.application.diagnostics import shop_logs
 from orderwright.application.diagnostics.log_fields import Entry, Throttle, allowed_fields
 from orderwright.application.diagnostics.log_policy import log_messages, owns_process
 from orderwright.application.diagnostics.log_records import send_to_trackers
+from orderwright.application.diagnostics.log_streams import LineWriter, open_standard_error
 from orderwright.application.diagnostics.logger import Logger
-from orderwright.application.diagnostics.standard_error import open_standard_error
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 
 
@@ -60,7 +60,7 @@ class _OwnLog:
     def __init__(self, stream: TextIO, min_level: int, processors: list[Processor]) -> None:
         self._min_level = min_level
         self._throttle = Throttle()
-        writer = structlog.WriteLogger(stream)  # one write per line: processes can share the stream
+        writer = LineWriter(stream)
         self._logger = structlog.wrap_logger(writer, processors, structlog.make_filtering_bound_logger(0), dict).bind()
 
     def write(self, level: int, entry: Entry) -> None:

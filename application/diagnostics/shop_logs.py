@@ -34,6 +34,7 @@ from orderwright.application.diagnostics.log_fields import (
 )
 from orderwright.application.diagnostics.log_policy import shop_packages
 from orderwright.application.diagnostics.log_records import RECORD_ATTRIBUTES, handlers_for, is_console, is_reporting
+from orderwright.application.diagnostics.log_streams import LineWriter
 
 THROTTLED_LOGGERS = frozenset({"psycopg.pool"})
 _LEVELS = {logging.CRITICAL: "CRITICAL", logging.ERROR: "ERROR", logging.WARNING: "WARNING", logging.INFO: "INFO"}
@@ -50,7 +51,7 @@ def set_defaults(stream: TextIO, *, level: int, shared: Sequence[Processor], ren
     structlog.configure(
         processors=[_drop_repeats, merge_contextvars, *shared, _escape_fields, partial(_render_or_forward, renderer)],
         wrapper_class=structlog.make_filtering_bound_logger(level),
-        logger_factory=structlog.WriteLoggerFactory(file=stream),
+        logger_factory=lambda *_names: LineWriter(stream),
     )
     # Otherwise, `configure_once` would skip the shop's setup, including any processor that redacts its secrets.
     with suppress(AttributeError):  # structlog has no public way to change its defaults, and may rename these names

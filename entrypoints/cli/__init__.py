@@ -13,7 +13,7 @@ import signal
 import sys
 from importlib import import_module
 
-from orderwright.application.diagnostics.standard_error import open_standard_error
+from orderwright.application.diagnostics.log_streams import open_standard_error
 from orderwright.entrypoints.optional_imports import import_without
 
 COMMAND_MODULES = {

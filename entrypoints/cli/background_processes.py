@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Protocol
 import typer
 
 from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.diagnostics.log_streams import treat_standard_output_as_log
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.app import app, canonical_name
@@ -63,6 +64,7 @@ def serve(
     cli: Cli, name: str, create_process: Callable[["Runtime", "HeartbeatPort"], BackgroundProcess], *, child: int = 0
 ) -> int:
     """Run a background process until it stops, and return the exit code. A numbered `child` serves no metrics."""
+    treat_standard_output_as_log()
     with stopping() as stopper:
         if cli.with_parent:
             stop_with_parent()

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.diagnostics.log_streams import treat_standard_output_as_log
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, WORKER_OPTIONS, exit_on_thread_error
@@ -62,6 +63,7 @@ def run(
     from orderwright.entrypoints.cli.role_group import RoleGroup
     from orderwright.entrypoints.cli.run_roles import add_background_roles
 
+    treat_standard_output_as_log()
     with stopping() as stopper, cli.runtime() as runtime:
         if cli.with_parent:
             stop_with_parent()

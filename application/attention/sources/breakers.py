@@ -95,7 +95,7 @@ def _breaker_items(breakers: BreakerControl) -> Iterator[AttentionItem]:
                     state = Text(state, f"; the calls fail with {outage.error}")
             elif breaker.state is State.RECOVERING:
                 advice = (
-                    f"Wait while the workers send the backlog to {service} at a limited rate. "
+                    f"Wait while Orderwright sends the backlog to {service} at a limited rate. "
                     "The breaker closes when the backlog is empty."
                 )
         yield AttentionItem(

@@ -196,7 +196,9 @@ def test_a_sentry_handler_behind_a_queue_gets_the_exception(program, client, han
 
 
 def test_orders_continue_while_the_log_disk_is_full(program, client):
-    (program.folder / "shop.py").write_text(STEP.replace("raise ValueError", "open('booked', 'w').write"))
+    (program.folder / "shop.py").write_text(
+        STEP.replace("raise ValueError", "print(flush=True); open('booked', 'w').write")
+    )
     (program.folder / "shop_logging.py").touch()
     command = ["sh", "-c", 'exec "$@" >/dev/full 2>&1', "sh", *COMMAND]
     full_disk = Program(program.folder, program.environment, command=command)

@@ -5,7 +5,9 @@ import asyncio
 import io
 import json
 import logging
+import multiprocessing
 import os
+import threading
 from collections.abc import Callable, Iterator
 from typing import Any, Literal
 
@@ -266,6 +268,30 @@ def test_retry_loops_log_each_reason_once_and_other_entries_are_never_dropped() 
 def test_a_lasting_outage_is_logged_again_after_a_minute() -> None:
     throttle = log_fields.Throttle(iter([0.0, 59.0, 60.0]).__next__)
     assert [throttle.allows({"event": "retrying", "throttle": True}) for _ in range(3)] == [True, False, True]
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_child_that_is_forked_during_a_write_can_log() -> None:
+    writing, forked = threading.Event(), threading.Event()
+
+    class SlowStream(io.StringIO):
+        def write(self, text):
+            if not writing.is_set():
+                writing.set()
+                forked.wait()
+            return super().write(text)
+
+    logs.configure(pretty=False, level="info", stream=SlowStream())
+    parent = threading.Thread(target=lambda: get_logger().info("parent"))
+    parent.start()
+    writing.wait()
+    child = multiprocessing.get_context("fork").Process(target=lambda: structlog.get_logger().info("child"))
+    child.start()
+    forked.set()
+    parent.join()
+    child.join(20)
+    child.kill()
+    assert child.exitcode == 0
 
 
 def _is_log_method(function: ast.expr) -> bool:
