@@ -117,7 +117,8 @@ def _signing_input(message: Inbound | Outbound, headers: Mapping[str, object]) -
     The signature does not prevent replays, which are harmless because all message handlers are idempotent.
     """
     parts = [message.queue, message.content_type, message.message_id, message.correlation_id, message.reply_to]
-    for name in sorted(name for name in headers if name.startswith(HEADER_PREFIX) and name != SIGNATURE):
+    names = map(str, headers)  # py-amqp returns a name that is not UTF-8 as bytes
+    for name in sorted(name for name in names if name.startswith(HEADER_PREFIX) and name != SIGNATURE):
         parts += [name, _canonical_json(headers[name])]
     return b"".join([*map(_length_prefixed, parts), message.body])
 

@@ -285,7 +285,8 @@ def test_a_child_that_is_forked_during_a_write_can_log() -> None:
     parent = threading.Thread(target=lambda: get_logger().info("parent"))
     parent.start()
     writing.wait()
-    child = multiprocessing.get_context("fork").Process(target=lambda: structlog.get_logger().info("child"))
+    shop_log = structlog.get_logger()  # noqa: TID251 - the shop's code uses the global configuration
+    child = multiprocessing.get_context("fork").Process(target=shop_log.info, args=["child"])
     child.start()
     forked.set()
     parent.join()
