@@ -96,6 +96,11 @@ def test_signature_is_invalid_for_any_other_message(keyring: Keyring, sent: Outb
     assert trusted == (sent == other)
 
 
+def test_a_header_name_that_is_not_text_is_ignored(keyring: Keyring) -> None:
+    signed = keyring.sign(Outbound(queue="ow_a", body=b"{}"))
+    assert keyring.signature_error(as_inbound(replace(signed, headers={**signed.headers, b"\xff": 1}))) is None
+
+
 def test_headers_added_by_the_broker_do_not_invalidate_the_signature(keyring: Keyring) -> None:
     signed = keyring.sign(Outbound(queue="ow_a", body=b"{}"))
     assert (
