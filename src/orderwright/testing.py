@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import fields
 
 from orderwright.application.feed.envelope import Envelope
+from orderwright.application.projections.column_values import sort_key
 from orderwright.application.projections.projection import Key, Projection, Table, instantiate, run_handlers
 from orderwright.domain.event import Event
 from orderwright.domain.values import Money
@@ -105,4 +106,5 @@ class _MemoryRowStore:
             self._tables[table].pop(key, None)
 
     def rows(self, table: Table) -> list[dict[str, Any]]:
-        return [dict(zip(table.columns, row, strict=True)) for _, row in sorted(self._tables[table].items())]
+        rows = self._tables[table]
+        return [dict(zip(table.columns, rows[key], strict=True)) for key in sorted(rows, key=sort_key)]

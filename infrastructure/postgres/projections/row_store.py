@@ -14,6 +14,7 @@ from psycopg.sql import SQL, Composed, Identifier
 from orderwright.application.projections.projection import Key, Table
 from orderwright.infrastructure.postgres.database import Connection
 
+_FRACTIONAL_TYPES = {"numeric", "double precision"}
 _COPY = "COPY {table} ({columns}) FROM STDIN (FORMAT binary)"
 _UPSERT = """INSERT INTO {table} ({columns}) SELECT * FROM json_to_recordset(%s::json) AS r({typed_columns})
 ON CONFLICT ({key}) DO {on_conflict}"""
@@ -64,7 +65,7 @@ class PostgresRowStore:
         if not records:
             return
         for column, kind in table.columns.items():
-            if kind in {"numeric", "double precision"}:  # as text, because a JSON number cannot be NaN or infinite
+            if kind in _FRACTIONAL_TYPES:  # as text, because a JSON number cannot be NaN or infinite
                 for record in records:
                     record[column] = None if record[column] is None else str(record[column])
         document = orjson.dumps(records, default=datetime.isoformat)  # orjson rejects subclasses of `datetime`
@@ -81,7 +82,9 @@ def column_list(names: Iterable[str]) -> Composed:
 @cache
 def _statement(template: str, table: Table) -> bytes:
     typed_columns = [SQL("{} {}").format(Identifier(name), SQL(kind)) for name, kind in table.columns.items()]
-    updates = [SQL("{0} = excluded.{0}").format(Identifier(name)) for name in table.columns if name not in table.key]
+    # A row that was deleted and created again can have an equal key in another form, such as 1.0 and 1.00.
+    replaced = [name for name, kind in table.columns.items() if name not in table.key or kind in _FRACTIONAL_TYPES]
+    updates = [SQL("{0} = excluded.{0}").format(Identifier(name)) for name in replaced]
     statement = SQL(template).format(
         table=Identifier(table.name),
         typed_columns=SQL(", ").join(typed_columns),

@@ -100,3 +100,23 @@ def test_every_event_can_be_built_from_placeholders():
 def test_make_event_says_which_classes_it_builds(kind):
     with pytest.raises(TypeError, match=r"make_event cannot build .* from orderwright\.events"):
         make_event(kind)
+
+
+def value_after(kind, operation, value):
+    class Sample(Projection):
+        name = "sample"
+        table = Table("sample", {"id": "integer", "value": kind}, key=["id"])
+
+        @handles(events.Captured)
+        def on(self, envelope, batch):
+            getattr(batch, operation)(self.table, id=1, value=value)
+
+    return project(Sample, [make_event(events.Captured)] * 2)["sample"][0]["value"]
+
+
+def test_increment_adds_decimals_without_rounding():
+    assert value_after("numeric", "increment", 10**30 + 1) == 2 * 10**30 + 2
+
+
+def test_a_set_in_json_has_the_same_order_in_every_process():
+    assert value_after("jsonb", "upsert", {1: set("hgfedcba")}) == {"1": list("abcdefgh")}
