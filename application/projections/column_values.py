@@ -67,7 +67,7 @@ def loaded_rows(columns: Mapping[str, str], rows: Iterable[Sequence[Any]]) -> It
 
 def sort_key(key: Sequence[Any]) -> list[tuple[bool, Any]]:
     """Return a value that orders primary keys with NaN after all numbers, as PostgreSQL does."""
-    return [(value is math.nan or value is _NUMERIC_NAN, value) for value in key]
+    return [(isinstance(value, float | Decimal) and math.isnan(value), value) for value in key]
 
 
 def _text(value: object) -> str:
