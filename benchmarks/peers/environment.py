@@ -10,6 +10,7 @@ PACKAGES = (
     "celery==5.7.0",
     "gevent==26.9.0",
     "dbos==3.9.0",
+    "eventsourcing==9.5.6",
     "sqlalchemy==2.1.10",
     "temporalio==1.38.0",
     "urllib3==2.8.1",

@@ -1,0 +1,1 @@
+"""Measure replays and the movements report. `python -m benchmarks.replay --help` describes the method."""

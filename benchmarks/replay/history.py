@@ -1,0 +1,74 @@
+"""Fill the empty database in `DATABASE_URL` with a history, in the formats of the imported Orderwright.
+
+The history repeats one processed order, with 3,000 SKUs and 1,000 orders a day. Each order ships after one day and is
+delivered one to three days later, so the events of about 3,000 orders interleave. With `--open`, no order ships.
+"""
+
+import argparse
+import os
+
+import psycopg
+
+from benchmarks.flow import Case, _order_id, _stock_up, fresh_database, process_orders
+from orderwright.application.settings.loader import load
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.infrastructure.postgres import migrate
+
+SKUS = 3_000
+TEMPLATE = """
+SELECT json_agg(t)::text FROM (
+    SELECT position, stream, type, schema, data::text, meta::text,
+        count(*) FILTER (WHERE type IN ('HandOverStarted', 'Delivered')) OVER (ORDER BY position) AS phase
+    FROM events WHERE type <> 'StockReceived') AS t"""
+RECEIVE_STOCK = """
+INSERT INTO events (stream, version, type, schema, data, meta, recorded_at)
+SELECT 'stock-MAIN+SKU' || n, 1, 'StockReceived', 1,
+    '{"quantity": 1000000, "delivery": "bench", "at": "2026-01-01T00:00:00Z"}',
+    jsonb_build_object('command_id', 'receive:' || n), '2026-01-01T00:00:00Z'
+FROM generate_series(0, %(skus)s - 1) AS n"""
+REPEAT_ORDER = """
+INSERT INTO events (stream, version, type, schema, data, meta, recorded_at)
+SELECT e.stream, row_number() OVER (PARTITION BY e.stream ORDER BY e.at, n, t.position) + (t.stream ^@ 'stock-')::int,
+    t.type, t.schema, replace(replace(t.data, %(order)s, o.id), 'SKU0', o.sku)::jsonb,
+    replace(t.meta, %(order)s, o.id)::jsonb, e.at
+FROM generate_series(1, %(orders)s::int) AS n,
+    json_to_recordset(%(template)s::json)
+        AS t(position int, stream text, type text, schema int, data text, meta text, phase int),
+    LATERAL (SELECT 'R' || n AS id, 'SKU' || n %% %(skus)s AS sku) AS o,
+    LATERAL (
+        SELECT replace(replace(t.stream, %(order)s, o.id), 'SKU0', o.sku) COLLATE "C" AS stream,
+            timestamptz '2026-01-01T00:00:00Z'
+                + interval '24 hours' * (n / 1000::float + CASE t.phase WHEN 2 THEN 2 + n %% 3 ELSE t.phase END) AS at
+    ) AS e
+WHERE t.phase = 0 OR NOT %(stay_open)s
+ORDER BY e.at, n, t.position"""
+
+
+def process_template() -> str:
+    """Return an order's events as JSON. `phase` is 1 from the shipment on, and 2 from the delivery on."""
+    with fresh_database() as dsn:
+        with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+            _stock_up(runtime.storage.store())
+        process_orders(dsn, Case(name="", orders=1))
+        with psycopg.connect(dsn) as connection:
+            ((template,),) = connection.execute(TEMPLATE)
+    return str(template)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("orders", type=int)
+    parser.add_argument("--open", action="store_true", dest="stay_open")
+    arguments = {**vars(parser.parse_args()), "template": process_template(), "order": _order_id(0), "skus": SKUS}
+    dsn = os.environ["DATABASE_URL"]
+    migrate.up(dsn)
+    with psycopg.connect(dsn, autocommit=True) as connection:
+        connection.execute("SET work_mem = '512MB'")
+        connection.execute(RECEIVE_STOCK, arguments)
+        connection.execute(REPEAT_ORDER, arguments)
+        connection.execute("VACUUM ANALYZE events")
+        connection.execute("CHECKPOINT")
+
+
+if __name__ == "__main__":
+    main()
