@@ -211,6 +211,9 @@ class StockStore(Protocol):
     def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
         """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
 
+    def recorded_events(self, stream: str, *, after: int, limit: int) -> Sequence[RecordedEvent]:
+        """Return a limited number of one stream's events after a version, with their positions and times."""
+
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         """Given (stream, command ID) pairs, return each command's last event in that stream. Unused IDs are omitted."""
 

@@ -14,13 +14,16 @@ from orderwright.application.reports.payments import PaymentRow, gateway_rows
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.sales import ORDERS_PER_READ
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.payment import PaymentEvent
+from orderwright.domain.payment import AuthorizationStarted, CaptureStarted, PaymentEvent
 from orderwright.domain.process import OrderView
 from orderwright.domain.returns import ReplacementLinked
 from orderwright.domain.streams import payment_stream, require_order_id
 from orderwright.domain.values import major_units
 
-_EVENTS: tuple[type[Any], ...] = (*OUTSIDE_EVENTS, *get_args(PaymentEvent))
+MAX_PENDING_EVENTS = 100_000  # limits the memory for the rows of later pages
+
+_GATEWAY_EVENTS = set(get_args(PaymentEvent)) - {AuthorizationStarted, CaptureStarted}  # these two move no money
+_EVENTS = frozenset[type[Any]]({*OUTSIDE_EVENTS, *_GATEWAY_EVENTS})
 
 
 class MovementRow(NamedTuple):
@@ -42,21 +45,43 @@ class MovementRow(NamedTuple):
 
 
 def movement_rows(store: HistoryStore, period: Period) -> Iterator[MovementRow]:
-    """Yield the period's rows, oldest first. Only the rows of one page of events are in memory."""
+    """Yield the period's rows, oldest first.
+
+    The report reads an order at its first event in the period, and keeps the rows of its later events in memory. It
+    reads the order again only if those rows exceeded the memory limit, or if an event committed after the first read.
+    """
+    pending: dict[int, list[MovementRow]] = {}
     for page in read_history(store, _EVENTS, since=period.start, until=period.end):
-        positions = {recorded.position for recorded in page}
-        order_ids = {require_order_id(recorded.stream) for recorded in page}
-        rows: list[MovementRow] = []
+        order_ids = {require_order_id(recorded.stream) for recorded in page if recorded.position not in pending}
         for batch in batches(order_ids, ORDERS_PER_READ):
             for order_id, history in read_histories(store, batch).items():
                 history.sort(key=lambda recorded: recorded.position)
-                stream = payment_stream(order_id)
-                payment_events = [recorded for recorded in history if recorded.stream == stream]
-                rows += map(_gateway_row, gateway_rows(payment_events, positions, period))
-                for recorded, view, entry in entries(order_id, history, _original(store, history)):
-                    if recorded.position in positions:
-                        rows.append(_outside_row(entry, recorded, view, period))
-        yield from sorted(rows, key=lambda row: row.position)
+                last = history[-1] if len(pending) < MAX_PENDING_EVENTS else page[-1]
+                positions = range(page[0].position, last.position + 1)
+                pending |= _rows_by_position(store, order_id, history, positions, period)
+        for recorded in page:
+            yield from pending.pop(recorded.position, ())  # a failover can have lost the event
+
+
+def _rows_by_position(
+    store: HistoryStore, order_id: str, history: Sequence[RecordedEvent], positions: range, period: Period
+) -> dict[int, list[MovementRow]]:
+    """Return a list of rows, which can be empty, for each of the report's events within `positions` and the period."""
+    start = period.start
+    end = period.end
+    rows: dict[int, list[MovementRow]] = {
+        recorded.position: []
+        for recorded in history
+        if type(recorded.event) in _EVENTS and recorded.position in positions and start <= recorded.recorded_at <= end
+    }
+    stream = payment_stream(order_id)
+    payment_events = [recorded for recorded in history if recorded.stream == stream]
+    for row in gateway_rows(payment_events, rows, period):
+        rows[row.position].append(_gateway_row(row))
+    for recorded, view, entry in entries(order_id, history, _original(store, history)):
+        if recorded.position in rows:
+            rows[recorded.position].append(_outside_row(entry, recorded, view, period))
+    return rows
 
 
 def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderView | None:

@@ -1,15 +1,19 @@
 """Compute past stock levels from the stock events."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import get_args
 
+from orderwright.application.feed.reader import LogReader
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.query_interface import StockRow
-from orderwright.application.queries.point_in_time import AsOf, HistoryStore, check_position, read_history
+from orderwright.application.queries.point_in_time import AsOf, HistoryStore, check_position, includes, read_history
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.stock import BookingEvent, Ledger, StockCounted, StockEvent, movements
-from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.streams import stock_stream, warehouse_and_sku
+
+EVENTS_PER_READ = 1000
 
 
 def stock_as_of(
@@ -21,9 +25,13 @@ def stock_as_of(
     totals: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     booked = set[tuple[str, str]]()
     updated = {}
-    for recorded in chain.from_iterable(read_history(store, get_args(StockEvent), until=as_of)):
+    if sku is None:
+        pages = read_history(store, get_args(StockEvent), until=as_of)
+    else:
+        pages = _read_sku(store, as_of, sku=sku, warehouse=warehouse)
+    for recorded in chain.from_iterable(pages):
         key = warehouse_and_sku(recorded.stream)
-        if warehouse not in {None, key[0]} or sku not in {None, key[1]}:
+        if warehouse not in {None, key[0]}:
             continue
         # The version check keeps each stream free of gaps if the database clock was set back.
         if recorded.version == ledgers[key].version + 1:
@@ -50,3 +58,20 @@ def stock_as_of(
             in_transit=sum(item.outstanding for item in stock.incoming.values() if item.origin),
             known=key in booked,
         )
+
+
+def _read_sku(
+    store: HistoryStore, as_of: AsOf, *, sku: str, warehouse: str | None
+) -> Iterator[Sequence[RecordedEvent]]:
+    """Yield pages of a SKU's events, stream by stream. All streams end at one position of the log."""
+    end = LogReader(store, up_to=as_of if isinstance(as_of, int) else None).end
+    warehouses = [name for name in store.stock.warehouses() if warehouse in {None, name}]
+    for name in warehouses:
+        version = 0
+        while True:
+            page = store.stock.recorded_events(stock_stream(name, sku), after=version, limit=EVENTS_PER_READ)
+            included = [recorded for recorded in page if recorded.position <= end and includes(as_of, recorded)]
+            yield included
+            if len(included) < EVENTS_PER_READ:
+                break
+            version = page[-1].version

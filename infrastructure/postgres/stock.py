@@ -14,9 +14,11 @@ from typing import Any
 from psycopg import errors as pg
 
 from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all, transaction
+from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 
@@ -49,6 +51,11 @@ class PostgresStock:
             stream: [decode(name, schema, data) for _, name, schema, data in stream_rows]
             for stream, stream_rows in groupby(rows, key=itemgetter(0))
         }
+
+    def recorded_events(self, stream: str, *, after: int, limit: int) -> Sequence[RecordedEvent]:
+        arguments = {"stream": stream, "after": after, "up_to": after + limit}
+        with self._connection() as connection:
+            return decode_rows(connection.execute(_SQL["recorded_events"], arguments, binary=True, prepare=False))
 
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         return {command: codec.decode(*event) for command, *event in self._look_up("booked", commands)}

@@ -103,3 +103,9 @@ WITH RECURSIVE found(prefix) AS ( -- one index lookup per warehouse; ',' follows
     SELECT (SELECT split_part(min(e.stream), '+', 1) FROM events e WHERE e.stream > f.prefix || ',' AND e.stream < 'stock.')
     FROM found f WHERE f.prefix IS NOT NULL)
 SELECT substr(prefix, 7) FROM found WHERE prefix > 'stock-'
+
+-- name: recorded_events
+SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::text, e.recorded_at
+FROM events e
+WHERE e.stream = %(stream)s AND e.version > %(after)s AND e.version <= %(up_to)s
+ORDER BY e.version

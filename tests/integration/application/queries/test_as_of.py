@@ -61,8 +61,11 @@ def test_past_stock_equals_what_the_projection_showed_then(database, queries):
 
 def test_an_open_transaction_causes_an_error_instead_of_an_incomplete_result(shop, queries, monkeypatch):
     monkeypatch.setattr("orderwright.application.feed.reader.COMMIT_TIMEOUT_S", 0)
+    monkeypatch.setattr("orderwright.application.feed.reader.MARK_TIMEOUT_S", 0)
     with shop.store.transaction() as transaction:
         transaction.append([new_order_request("slow", shop.store)])
         shop.receive("cup")
         with pytest.raises(StoreUnavailable, match="open transaction"):
             list(stock_as_of(queries.event_log, shop.store.head()))
+        with pytest.raises(StoreUnavailable):
+            list(stock_as_of(queries.event_log, shop.store.head(), sku="cup"))
