@@ -75,7 +75,7 @@ class Installation:
 
     def require_identical(self, tables: Sequence[str], *, orders: int) -> None:
         """Exit unless the tables have the same rows, one for each order."""
-        query = sql.SQL("SELECT count(*), md5(string_agg(t::text, '' ORDER BY order_id COLLATE \"C\")) FROM {} AS t")
+        query = sql.SQL("SELECT count(*), md5(string_agg(t::text, '' ORDER BY order_id)) FROM {} AS t")
         with psycopg.connect(self.dsn) as connection:
             found = {table: connection.execute(query.format(sql.Identifier(table))).fetchall()[0] for table in tables}
         _, checksum = found[tables[0]]

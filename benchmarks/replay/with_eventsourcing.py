@@ -20,7 +20,7 @@ from benchmarks.replay.case_runner import run_case
 
 PAGE_SIZE = 2_000
 TIMEOUT_S = 3_600
-COLUMNS = """order_id text COLLATE "C", country text, total bigint, captured bigint, parcels integer, status text,
+COLUMNS = """order_id text, country text, total bigint, captured bigint, parcels integer, status text,
     placed_at timestamptz, closed_at timestamptz"""
 COPY_LOG = """
 INSERT INTO shop_events (originator_id, originator_version, topic, state)
