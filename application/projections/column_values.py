@@ -65,6 +65,11 @@ def loaded_rows(columns: Mapping[str, str], rows: Iterable[Sequence[Any]]) -> It
         yield row
 
 
+def copied(value: object) -> object:
+    """Return a deep copy of a converted `jsonb` or `text[]` value. This is faster than `copy.deepcopy`."""
+    return json.decode(json.encode(value))
+
+
 def sort_key(key: Sequence[Any]) -> list[tuple[bool, Any]]:
     """Return a value that orders primary keys with NaN after all numbers, as PostgreSQL does."""
     return [(isinstance(value, float | Decimal) and math.isnan(value), value) for value in key]

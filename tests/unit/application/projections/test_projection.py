@@ -1,5 +1,6 @@
 """The public projection interface, the example projection and `orderwright.testing`."""
 
+from contextlib import suppress
 from datetime import UTC, date, datetime
 
 import pytest
@@ -120,3 +121,16 @@ def test_increment_adds_decimals_without_rounding():
 
 def test_a_set_in_json_has_the_same_order_in_every_process():
     assert value_after("jsonb", "upsert", {1: set("hgfedcba")}) == {"1": list("abcdefgh")}
+
+
+def test_an_overflow_fails_even_if_the_handler_catches_the_error_from_get():
+    def handler(batch, table):
+        batch.upsert(table, id="a", n=2**31 - 1)
+        batch.get(table, id="a")
+        batch.increment(table, id="a", n=-1)
+        batch.increment(table, id="a", n=2)
+        with suppress(TypeError):
+            batch.get(table, id="a")
+
+    with pytest.raises(TypeError, match="2147483648"):
+        rows_after(handler)
