@@ -93,6 +93,9 @@ class PostgresRebuild:
             # Safe until the switch: a server crash loses a page's rows and position together.
             self._connection.execute("SET synchronous_commit = off")
             wait_for_position(self._head(), self._observe)
+            for model in self._models:
+                live = versions.live(self._connection, model)
+                versions.warn_about_subscribers(self._connection, old=live.tables, new=versions.of_code(model).tables)
             builds = [open_build(self._connection, model, self._resume) for model in self._models]
             self._loaders = [BulkLoader(self._connection, build, self._pages[build.model.name]) for build in builds]
             if targets := select_for_child(self._targets(self._observe())):
@@ -190,8 +193,8 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> sha
     name, code = model.name, versions.of_code(model)
     versions.reserve(connection, name)
     build = shadow_tables.ShadowTables(connection, model, schema=shadow_tables.BUILD_SCHEMA)
-    stored = versions.read(connection, name, "build")
-    if resume != "never" and stored and stored.same_code(code) and build.exist():
+    stored = versions.read_intact(connection, name, "build")
+    if resume != "never" and stored and stored.same_code(code):
         (build.position,) = stored.positions
         return build
     if resume == "required":
@@ -232,7 +235,7 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
     name, code = model.name, versions.of_code(model)
     with translate_ddl_errors(), replay_session(dsn) as connection:
         versions.reserve(connection, name)
-        previous = versions.read(connection, name, "previous")
+        previous = versions.read_intact(connection, name, "previous")
         if previous is None:
             raise CommandRefused(
                 f"{name} has no previous tables to roll back to: restore the projection's earlier code, then run "
@@ -243,6 +246,7 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
                 f"cannot roll back projection {name}, because the previous tables are from another release of "
                 f"Orderwright. To rebuild the tables instead, run `orderwright replay {name}`"
             )
+        versions.warn_about_subscribers(connection, old=versions.live(connection, model).tables, new=previous.tables)
         shadow = shadow_tables.ShadowTables(connection, model, schema=_PREVIOUS_SCHEMA)
         shadow.position = max(previous.positions)
         shadow_tables.prepend_search_path(connection, shadow.schema)
@@ -334,6 +338,8 @@ def _replace_tables(
                 "exists: rename the existing table, then retry"
             )
         ddl.promote(table, shadow.schema, keep_in=keep_in)
+    if keep_in:
+        versions.mark_if_unlogged(connection, name, "previous")
     versions.discard(connection, name, "build" if is_build else "previous")
     versions.save(connection, name, "live", new)
     checkpoints.move(connection, [checkpoint.name for checkpoint in locked], shadow.position)

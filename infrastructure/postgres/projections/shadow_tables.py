@@ -52,6 +52,8 @@ class ShadowTables:
                     self._ddl.create_like_live(table.name, self.schema)
                 else:
                     self._ddl.create(table, self.schema)
+            if slot := _SLOTS.get(self.schema):
+                versions.mark_if_unlogged(self._connection, self.model.name, slot)
 
     def defer_indexes(self) -> None:
         """Drop the indexes that only queries need."""
@@ -66,9 +68,6 @@ class ShadowTables:
                 self._ddl.copy_plain_indexes(table.name, self.schema)
             else:
                 self._ddl.create_declared_indexes(table, self.schema)
-
-    def exist(self) -> bool:
-        return all(self._ddl.exists(self.copy(table.name)) for table in self.model.tables)
 
     def fill(self, pages: EventPageReader, *, up_to: int) -> bool:
         """Apply one page, in the caller's transaction if there is one. Return False if nothing is left to apply."""

@@ -1,6 +1,10 @@
 """Creates and replaces the tables of projections.
 
 When this module replaces a table, it preserves the table's grants and any SQL views that depend on the table.
+
+Logical replication sends changes of rows, but no DDL, and a subscriber stops at a table that it lacks. A replicated
+live table therefore stays in place and receives the new rows. If a publication would include the tables of a build or
+the previous tables, this module creates them unlogged, because PostgreSQL never publishes an unlogged table.
 """
 
 from collections.abc import Iterator
@@ -52,11 +56,18 @@ class TableDdl:
     def exists(self, table: Identifier) -> bool:
         return bool(self._catalog("options", table))
 
+    def is_replicated(self, name: str) -> bool:
+        """Return whether logical replication sends the changes of a live table, which need not exist yet."""
+        return self._publishes(self.live_schema) or bool(self._catalog("replicates_table", self.live(name))[0][0])
+
+    def creates_unlogged(self, schema: str) -> bool:
+        """Return whether new tables in the schema must be unlogged to stay out of a publication."""
+        return schema not in {self.live_schema, "pg_temp"} and self._publishes(schema)
+
     def create(self, table: Table, schema: str) -> None:
         """Create a table from its declaration."""
-        target = Identifier(schema, table.name)
         columns = SQL(", ").join(Identifier(name) + SQL(f" {kind}") for name, kind in table.columns.items())
-        self._run("CREATE TABLE {} ({}, PRIMARY KEY ({}))", target, columns, column_list(table.key))
+        self._create(table.name, schema, SQL("{}, PRIMARY KEY ({})").format(columns, column_list(table.key)))
         self.create_declared_indexes(table, schema)
 
     def create_declared_indexes(self, table: Table, schema: str) -> None:
@@ -84,7 +95,7 @@ class TableDdl:
         found = self._catalog("options", self.live(name))
         if not found:
             raise Misconfigured(f"The table {name} is missing: run `orderwright migrate check`.")
-        self._run("CREATE TABLE {} (LIKE {} INCLUDING ALL)", Identifier(schema, name), self.live(name))
+        self._create(name, schema, SQL("LIKE {} INCLUDING ALL").format(self.live(name)))
         if options := found[0][0]:
             self._run("ALTER TABLE {} SET ({})", Identifier(schema, name), SQL(options))
 
@@ -99,6 +110,12 @@ class TableDdl:
     def promote(self, name: str, source: str, *, keep_in: str | None) -> None:
         """Make the table in the schema `source` live. Keep the old rows in the schema `keep_in`, if given."""
         live, new = self.live(name), Identifier(source, name)
+        if not self.exists(live) and self.is_replicated(name):
+            self._create(name, self.live_schema, SQL("LIKE {} INCLUDING ALL").format(new))
+            self.grant_defaults(live)
+            self._copy_rows(new, live)
+            self.drop(name, source)
+            return
         if not self.exists(live):
             self.grant_defaults(new)
         elif self._has_dependents(name):
@@ -112,24 +129,39 @@ class TableDdl:
             self._set_privileges(new, self._catalog("privileges", live))
             self.retire(name, keep_in=keep_in)
         self._run("ALTER TABLE {} SET SCHEMA {}", new, Identifier(self.live_schema))
+        self._run("ALTER TABLE {} SET LOGGED", live)  # the table is unlogged if its former schema was published
 
     def retire(self, name: str, *, keep_in: str | None) -> None:
         """Remove a live table, if it exists. Fails if a view uses it."""
         if not self.exists(self.live(name)):
             return
         self._run("LOCK TABLE {}", self.live(name))
-        if keep_in and not self._has_dependents(name):
+        if keep_in and not self._has_dependents(name) and not self.creates_unlogged(keep_in):
             self._run("ALTER TABLE {} SET SCHEMA {}", self.live(name), Identifier(keep_in))
         else:
             self._back_up(name, keep_in)
+            # Rows that remain on a subscriber would conflict with those that a rollback inserts.
+            if self.is_replicated(name):
+                self._require_no_foreign_keys(name)
+                self._run("DELETE FROM {}", self.live(name))
             self.drop(name, self.live_schema)
 
+    def _publishes(self, schema: str) -> bool:
+        return bool(self._connection.execute(_SQL["publishes_schema"], {"schema": schema}).fetchall()[0][0])
+
+    def _create(self, name: str, schema: str, definition: Composable) -> None:
+        persistence = SQL("UNLOGGED" if self.creates_unlogged(schema) else "")
+        self._run("CREATE {} TABLE {} ({})", persistence, Identifier(schema, name), definition)
+
     def _has_dependents(self, name: str) -> bool:
+        self._require_no_foreign_keys(name)
+        return self.is_replicated(name) or bool(self._catalog("has_dependents", self.live(name))[0][0])
+
+    def _require_no_foreign_keys(self, name: str) -> None:
         if keys := self._catalog("foreign_keys", self.live(name)):  # deleting rows could cascade to the user's data
             raise CommandRefused(
                 f"the foreign key {keys[0][0]} prevents replacing {name}: drop the foreign key, then retry"
             )
-        return bool(self._catalog("has_dependents", self.live(name))[0][0])
 
     def _back_up(self, name: str, schema: str | None) -> None:
         if schema:

@@ -2,6 +2,10 @@
 
 A projection has up to three sets of tables: live tables, tables that a rebuild is filling, and previous tables. The
 previous tables allow a rollback after a rebuild.
+
+The build and previous tables can be unlogged (see `table_ddl`). A server crash, a failover or a physical restore then
+empties them, but keeps their recorded positions. Such a set has a marker: an unlogged table with one row, which
+PostgreSQL empties together with the others.
 """
 
 import sys
@@ -11,9 +15,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Literal
 
+from psycopg.sql import SQL, Identifier
 from psycopg.types.json import Jsonb
 
 from orderwright.application import projections
+from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.ports.projector import RebuildInProgress
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, Misconfigured
@@ -23,6 +29,8 @@ from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.session import connect, replay_session
 from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl, translate_ddl_errors
 from orderwright.infrastructure.postgres.queries import load
+
+log = get_logger()
 
 _SQL = load("projection_versions")
 _PROJECTIONS = load("projections")
@@ -92,7 +100,61 @@ def discard(connection: Connection, name: str, slot: Slot) -> None:
         ddl = TableDdl(connection)
         for table in stored.tables:
             ddl.drop(table, SCHEMAS.get(slot, ddl.live_schema))
+        if slot in SCHEMAS:
+            ddl.drop(_marker_name(name), SCHEMAS[slot])
         connection.execute(_SQL["delete"], {"name": name, "slot": slot})
+
+
+def mark_if_unlogged(connection: Connection, name: str, slot: Slot) -> None:
+    """Give a set of unlogged tables its marker, inside the transaction that has created them."""
+    ddl = TableDdl(connection)
+    ddl.drop(_marker_name(name), SCHEMAS[slot])
+    if ddl.creates_unlogged(SCHEMAS[slot]):
+        marker = Identifier(SCHEMAS[slot], _marker_name(name))
+        connection.execute(SQL("CREATE UNLOGGED TABLE {} AS SELECT true AS is_intact").format(marker))
+
+
+def read_intact(connection: Connection, name: str, slot: Slot) -> Version | None:
+    """Describe the build or previous tables. Return None if one is missing or PostgreSQL has emptied them."""
+    ddl = TableDdl(connection)
+    stored = read(connection, name, slot)
+    if stored is None or not all(ddl.exists(Identifier(SCHEMAS[slot], table)) for table in stored.tables):
+        return None
+    marker = Identifier(SCHEMAS[slot], _marker_name(name))
+    if ddl.exists(marker) and not connection.execute(SQL("TABLE {}").format(marker)).fetchall():
+        return None
+    return stored
+
+
+def warn_about_subscribers(connection: Connection, *, old: dict[str, Any], new: dict[str, Any]) -> None:
+    """Log what logical replication will not send when the tables `new` replace the tables `old`.
+
+    This is not a refusal, because the publisher cannot tell whether a consumer is prepared or adapts by itself.
+    """
+    ddl = TableDdl(connection)
+    tables = sorted(old | new)
+    if not any(ddl.is_replicated(table) for table in tables):
+        return
+    for table in tables:
+        if old.get(table) != new.get(table):
+            log.warning(
+                "projection.replicated_table_changes",
+                table=table,
+                definition=new.get(table, "dropped"),
+                reason="logical replication does not send table definitions, so a subscriber can stop or miss rows",
+                fix="make the same change on each subscriber. For a new table, check that the publication includes "
+                "it, and run ALTER SUBSCRIPTION ... REFRESH PUBLICATION",
+            )
+        arguments = {"schema": ddl.live_schema, "name": table}
+        for (publication,) in connection.execute(_SQL["partial_publications"], arguments):
+            log.warning(
+                "projection.partial_publication",
+                table=table,
+                publication=publication,
+                reason="a switch deletes and inserts every row, but the publication omits deletes or inserts, so a "
+                "subscriber can stop or miss rows",
+                fix="publish both operations before the switch, or copy the table to the subscriber again afterwards",
+            )
 
 
 def reserve(connection: Connection, name: str) -> None:
@@ -113,6 +175,7 @@ def install(dsn: str, model: Projection) -> bool:
             if read(connection, model.name, "live"):
                 return False
             require_free_names(connection, model)
+            warn_about_subscribers(connection, old={}, new=of_code(model).tables)
             ddl = TableDdl(connection)
             for table in model.tables:
                 ddl.create(table, ddl.live_schema)
@@ -142,6 +205,11 @@ def drop(dsn: str, name: str, *, keep_live: bool) -> None:
             discard(connection, name, "live")
             if not connection.execute(_PROJECTIONS["delete"], {"name": name}).rowcount:
                 raise CommandRefused(f"there is no projection {name!r}; see `orderwright projections status`")
+
+
+def _marker_name(name: str) -> str:
+    """Return a table name that fits PostgreSQL's limit, however long the projection's name is."""
+    return f"unlogged_marker_{sha256(name.encode()).hexdigest()[:16]}"
 
 
 @cache

@@ -50,9 +50,26 @@ SELECT c.relrowsecurity
     OR EXISTS (
         SELECT FROM pg_depend d
         WHERE (d.refclassid, d.refobjid) IN (('pg_class'::regclass, c.oid), ('pg_type'::regclass, c.reltype))
-          AND d.classid = ANY ('{pg_rewrite,pg_proc,pg_policy,pg_trigger,pg_publication_rel}'::regclass[]))
+          AND d.classid = ANY ('{pg_rewrite,pg_proc,pg_policy,pg_trigger}'::regclass[]))
 FROM pg_class c
 WHERE c.oid = %(table)s::regclass
+
+-- Whether a publication includes every logged table of the schema. PostgreSQL 14 has no publications of schemas.
+-- name: publishes_schema
+SELECT EXISTS (SELECT FROM pg_publication p WHERE p.puballtables)
+    OR EXISTS (
+        SELECT FROM pg_depend d JOIN pg_namespace n ON (d.refclassid, d.refobjid) = (n.tableoid, n.oid)
+        WHERE n.nspname = %(schema)s AND d.classid = to_regclass('pg_catalog.pg_publication_namespace'))
+
+-- Whether a publication names the table, or a slot decodes changes without a publication, as wal2json does.
+-- name: replicates_table
+SELECT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prrelid = to_regclass(%(table)s))
+    OR EXISTS (SELECT FROM pg_replication_slots s WHERE s.database = current_database() AND s.plugin <> 'pgoutput')
+
+-- The table's publications that omit inserts or deletes.
+-- name: partial_publications
+SELECT p.pubname FROM pg_publication p JOIN pg_publication_tables t USING (pubname)
+WHERE t.schemaname = %(schema)s AND t.tablename = %(name)s AND NOT (p.pubinsert AND p.pubdelete)
 
 -- name: foreign_keys
 SELECT format('%%I on %%s', k.conname, k.conrelid::regclass) FROM pg_constraint k WHERE k.confrelid = %(table)s::regclass
