@@ -119,6 +119,7 @@ class TableDdl:
         if not self.exists(live):
             self.grant_defaults(new)
         elif self._has_dependents(name):
+            self._run("LOCK TABLE {} IN ROW EXCLUSIVE MODE", live)  # the backup must not miss a concurrent erasure
             self._back_up(name, keep_in)
             self._run("DELETE FROM {}", live)  # unlike TRUNCATE, this does not block readers
             self._match_definition(live, new)

@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -229,7 +230,7 @@ def test_the_commands_warn_about_what_replication_does_not_send(databases, tmp_p
             "ORDERWRIGHT_PROJECTIONS": f"{__name__}:{model.__name__}",
             "PYTHONPATH": os.pathsep.join([SOURCE, str(Path(__file__).parents[5])]),
         }
-        result = Program(tmp_path, settings)(*command.split())
+        result = Program(tmp_path, settings).call(*command.split())
         assert result.code == 0, result.err
         return re.findall("replicated_table_changes|partial_publication", result.err)
 
@@ -243,3 +244,16 @@ def test_the_commands_warn_about_what_replication_does_not_send(databases, tmp_p
     assert warnings(Receipts, "replay receipts --no-switch") == ["replicated_table_changes"]
     execute(dsn, "ALTER PUBLICATION reports SET (publish = 'insert, update')")
     assert warnings(Receipts, "replay receipts --no-switch") == ["partial_publication"]
+
+
+def test_the_previous_tables_include_an_erasure_that_commits_during_the_switch(databases):
+    """The transaction takes the same lock as the trigger function `erase_product_names`."""
+    dsn = databases.publisher
+    execute(dsn, "CREATE PUBLICATION reports FOR ALL TABLES")
+    waiting = "SELECT 1 FROM pg_locks WHERE relation = 'receipts'::regclass AND NOT granted"
+    with ThreadPoolExecutor() as pool, psycopg.connect(dsn) as erasure:
+        erasure.execute("LOCK receipts IN SHARE ROW EXCLUSIVE MODE; UPDATE receipts SET units = NULL")
+        switch = pool.submit(rebuild, dsn, Receipts())
+        await_that(lambda: execute(dsn, waiting))
+    switch.result()
+    assert execute(dsn, "SELECT DISTINCT units FROM orderwright_previous.receipts") == [(None,)]
