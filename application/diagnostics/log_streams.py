@@ -52,7 +52,7 @@ os.register_at_fork(after_in_child=LineWriter.reset_lock)
 
 
 def _reopen(current: TextIO, original: TextIO | None) -> TextIO:
-    is_original = current is not None and current is original
+    is_original = original is not None and current is original
     if not (is_original or isinstance(getattr(current, "buffer", None), _LossyFile)):
         return current
     file = _LossyFile(current.fileno(), "w", closefd=False)
