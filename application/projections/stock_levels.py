@@ -14,6 +14,9 @@ StockKey = tuple[str, str]
 BackorderKey = tuple[str, str, str]
 DeliveryKey = tuple[str, str, str]
 
+_BACKORDER_EVENTS = frozenset({stock.StockBackordered, stock.BackorderWithdrawn})
+_DELIVERY_EVENTS = frozenset({stock.StockExpected, stock.StockReceived, stock.IncomingStockCancelled})
+
 
 @dataclass(slots=True)
 class StockLevel:
@@ -60,14 +63,14 @@ def stock_key(envelope: EventEnvelope) -> StockKey:
 
 def backorder_key_of(envelope: EventEnvelope) -> BackorderKey | None:
     """Return the key of the backorder that the event changes, if any."""
-    if isinstance(envelope.event, (stock.StockBackordered, stock.BackorderWithdrawn)):
+    if envelope.kind in _BACKORDER_EVENTS:
         return (*stock_key(envelope), envelope.event.order_id)
     return None
 
 
 def delivery_key_of(envelope: EventEnvelope) -> DeliveryKey | None:
     """Return the key of the incoming delivery that the event may change, if any."""
-    if isinstance(envelope.event, (stock.StockExpected, stock.StockReceived, stock.IncomingStockCancelled)):
+    if envelope.kind in _DELIVERY_EVENTS:
         return (*stock_key(envelope), envelope.event.delivery)
     return None
 
@@ -83,7 +86,6 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
         backorder_key = backorder_key_of(envelope)
         if backorder_key is None:
             _apply_movement(level, envelope)
-            _apply_count_request(level, envelope)
             if delivery_key := delivery_key_of(envelope):
                 before = rows.deliveries.get(delivery_key)
                 if (after := _delivery_after(delivery_key, before, envelope)) != before:
@@ -98,22 +100,24 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
 
 
 def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
-    match envelope.event:
-        case stock.StockAllocated(quantity=quantity):
-            level.allocated += quantity
-        case stock.AllocationReleased(quantity=quantity):
-            level.allocated -= quantity
-        case stock.StockShipped(quantity=quantity):
-            level.allocated -= quantity
-            level.on_hand -= quantity
-            level.shipped += quantity
-        case event if isinstance(event, stock.BookingEvent):
+    event = envelope.event
+    match envelope.kind:
+        case stock.StockAllocated:
+            level.allocated += event.quantity
+        case stock.AllocationReleased:
+            level.allocated -= event.quantity
+        case stock.StockShipped:
+            level.allocated -= event.quantity
+            level.on_hand -= event.quantity
+            level.shipped += event.quantity
+        case _ if isinstance(event, stock.BookingEvent):
             moved = stock.movements(event)
             level.on_hand += sum(moved.values())
             level.received += moved.get("received", 0)
             level.adjusted += moved.get("adjusted", 0)
             level.transferred += moved.get("transferred", 0)
             level.known |= not isinstance(event, stock.StockCounted)  # a count that finds units also adjusts
+            _apply_count_request(level, envelope)
         case _:
             raise Poison(f"{envelope.stream}: {type(envelope.event).__name__} is not a stock event")
 

@@ -4,9 +4,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from orderwright.application.concurrency.batches import batches
+from orderwright.application.order_views import empty_view
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import StreamNameCache
 from orderwright.application.projections.projection import SqlRowStore
+from orderwright.domain.process import OrderStreamEvent, OrderView, extend
+from orderwright.domain.streams import require_order_id
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 
@@ -35,3 +38,17 @@ def read_histories(
                 )
             )
         yield from histories.items()
+
+
+def read_views(store: SqlRowStore, order_ids: list[str], *, up_to: int) -> Iterator[OrderView]:
+    """Yield each order's state at a position. This costs less than its history, because it needs no metadata."""
+    for batch in batches(order_ids, ORDERS_PER_READ):
+        streams = defaultdict[str, list[OrderStreamEvent]](list)
+        stored = store.execute(_SQL["payloads"], {"orders": batch, "up_to": up_to}, binary=True)
+        for stream, name, schema, data in stored:
+            streams[stream].append(codec.decode(name, schema, data))
+        views = {order_id: empty_view(order_id) for order_id in batch}
+        for stream, events in streams.items():
+            order_id = require_order_id(stream)
+            views[order_id] = extend(views[order_id], stream, events)
+        yield from views.values()

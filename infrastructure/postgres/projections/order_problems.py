@@ -21,6 +21,7 @@ from orderwright.domain.process.attention.order_problems import failure_item
 from orderwright.domain.process.core.attention_item import Action, Item
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.domain.text import Part, Text, encode_text
+from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.projections.order_histories import ORDERS_PER_READ, read_histories
 from orderwright.infrastructure.postgres.projections.write_buffer import BuiltInProjection, WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
@@ -67,7 +68,7 @@ class _AttentionBuffer:
         return len(self._changed)
 
     def save(self, store: SqlRowStore) -> None:
-        watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": list(self._changed)})}
+        watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": Texts(self._changed)})}
         for order_ids in batches(sorted(watched | self._unusual), ORDERS_PER_READ):
             histories = _with_linked_orders(store, order_ids, up_to=self._position)
             problems = {order_id: _problems(order_id, histories) for order_id in histories}

@@ -4,7 +4,7 @@ The tables hold an index of orders by SKU, product names, the number of orders p
 audit log. One projection updates them in a single pass over the events, which costs less than separate projections.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
@@ -16,6 +16,7 @@ from orderwright.domain.fulfillment import ParcelPrinted
 from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced
 from orderwright.domain.process import StepFailed
 from orderwright.domain.returns import status_after
+from orderwright.infrastructure.postgres.array_parameters import Integers
 from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.projections.write_buffer import BuiltInProjection, WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
@@ -69,7 +70,7 @@ class _OverviewBuffer:
         self._returns: dict[tuple[str, int], tuple[str, int]] = {}
         self._names: dict[str, tuple[int, str, str]] = {}
         self._languages: dict[tuple[str, str], tuple[int, str, str]] = {}
-        self._counts = Counter[tuple[datetime, str]]()
+        self._counts = {kind: defaultdict[datetime, int](int) for kind in COUNTED}
 
     def add(self, _store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         for envelope in events:
@@ -87,11 +88,12 @@ class _OverviewBuffer:
             if may_have_actor and (actor := _actor(envelope)):
                 self._decisions.append((envelope.position, envelope.at, actor, envelope.stream, kind.__name__))
             if kind in COUNTED:
-                self._counts[envelope.at.replace(second=0, microsecond=0), COUNTED[kind]] += 1
+                self._counts[kind][envelope.at.replace(second=0, microsecond=0)] += 1
 
     def size(self) -> int:
         """Leave out the names, which the number of SKUs limits."""
-        return len(self._skus) + len(self._added_skus) + len(self._decisions) + len(self._returns) + len(self._counts)
+        counts = sum(map(len, self._counts.values()))
+        return len(self._skus) + len(self._added_skus) + len(self._decisions) + len(self._returns) + counts
 
     def save(self, store: SqlRowStore) -> None:
         """Update the names and counts last: other partitions update the same rows and block until this commit."""
@@ -101,8 +103,11 @@ class _OverviewBuffer:
         store.insert(Overview.decisions, self._decisions)
         store.upsert(Overview.returns, [key + row for key, row in self._returns.items()])
         self._save_names(store)
-        if minutes := sorted({minute for minute, _ in self._counts}):
-            counts = {name: [self._counts[minute, name] for minute in minutes] for name in COUNTED.values()}
+        if minutes := sorted(set[datetime]().union(*self._counts.values())):
+            counts = {
+                column: Integers([self._counts[kind].get(minute, 0) for minute in minutes])
+                for kind, column in COUNTED.items()
+            }
             store.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
 
     def _add_names(self, envelope: EventEnvelope) -> None:

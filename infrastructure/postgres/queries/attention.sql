@@ -12,6 +12,12 @@ FROM events_of_orders(%(orders)b::text[]) AS e
 WHERE e.position <= %(up_to)s
 ORDER BY e.position
 
+-- name: payloads
+SELECT e.stream, e.type, e.schema, e.data
+FROM events_of_orders(%(orders)b::text[]) AS e
+WHERE e.position <= %(up_to)s
+ORDER BY e.position
+
 -- name: clear
 DELETE FROM attention_items_v1 WHERE order_id = ANY (%(orders)b::text[])
 
