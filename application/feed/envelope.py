@@ -83,9 +83,10 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
 
 def public_envelope(position: int, stream: str, event: E, recorded_at: datetime) -> Envelope[E]:
     """Build the public form of a stored event."""
-    order_id, parcel = streams.order_id_of(stream) or "", streams.parse_stream(stream)[2]
+    category, subject, parcel = streams.parse_stream(stream)
+    order_id = subject if category in streams.ORDER_CATEGORIES else ""
     warehouse = sku = None
-    if streams.is_stock_stream(stream):
+    if category == "stock":
         warehouse, sku = map(decode_id, streams.warehouse_and_sku(stream))
         order_id = getattr(event, "order_id", "")
     if not parcel and (fulfillment := getattr(event, "fulfillment_id", "")):
