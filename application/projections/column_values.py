@@ -2,7 +2,7 @@
 
 A handler can receive a row from the unsaved changes or from the database, depending on where a batch ended. It must not
 be able to tell the difference. This module therefore converts each value to its stored form when the handler passes it,
-and rejects a value that the database would reject, even if a later event overwrites that value.
+and rejects a value that the database would reject.
 
 A converted value shares no mutable object with the original, and a second conversion does not change it.
 """
@@ -40,10 +40,26 @@ def as_stored(table: str, columns: Mapping[str, str], values: Mapping[str, Any])
     return result
 
 
-def incremented(
-    table: str, columns: Mapping[str, str], row: Mapping[str, Any], amounts: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Return the sums of the amounts and the row's values. Raise `TypeError` if one does not fit its column.
+def as_intermediate(table: str, columns: Mapping[str, str], column: str, value: object) -> object:
+    """Convert one value like `as_stored`, but accept unstorable content of the right type, such as text with NUL."""
+    try:
+        return as_stored(table, columns, {column: value})[column]
+    except TypeError:
+        match columns.get(column), value:
+            case "text", str():
+                return str(value)
+            case "numeric", Decimal():
+                return value
+            case "text[]", (list() | tuple()) as items if all(isinstance(item, str) for item in items):
+                return list(items)
+            case "jsonb", _:
+                return copied(value)
+            case _:
+                raise
+
+
+def incremented(row: Mapping[str, Any], amounts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the sums of the amounts and the row's values. A sum can be too large for its column.
 
     Like PostgreSQL, this function adds decimals exactly, regardless of the thread's decimal context.
     """
@@ -51,7 +67,7 @@ def incremented(
     for column, amount in amounts.items():
         current = row[column] or 0
         sums[column] = _EXACT.add(current, amount) if type(amount) is Decimal else current + amount
-    return as_stored(table, columns, sums)
+    return sums
 
 
 def loaded_rows(columns: Mapping[str, str], rows: Iterable[Sequence[Any]]) -> Iterator[dict[str, Any]]:

@@ -2,11 +2,13 @@
 
 from contextlib import suppress
 from datetime import UTC, date, datetime
+from decimal import Decimal
 
 import pytest
 
 from examples.daily_revenue import DailyRevenue
 from orderwright import Misconfigured, Projection, Table, events, handles
+from orderwright.application.projections.projection import HandlerBuffer
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.testing import make_event, project
 
@@ -134,3 +136,62 @@ def test_an_overflow_fails_even_if_the_handler_catches_the_error_from_get():
 
     with pytest.raises(TypeError, match="2147483648"):
         rows_after(handler)
+
+
+@pytest.mark.parametrize(
+    ("kind", "unstorable", "replacement"),
+    [
+        ("text", "a\0", "a"),
+        ("text", "\ud800", "a"),
+        ("text[]", ["a\0"], ["a"]),
+        ("numeric", Decimal("1E-16384"), 0),
+        ("jsonb", {"a": "\0"}, {}),
+        ("jsonb", [2**64], []),
+    ],
+    ids=ascii,
+)
+def test_a_handler_can_replace_an_unstorable_value_within_its_event(kind, unstorable, replacement):
+    class Sample(Projection):
+        name = "sample"
+        table = Table("sample", {"id": "integer", "value": kind}, key=["id"])
+
+        @handles(events.Captured)
+        def on(self, envelope, batch):
+            batch.upsert(self.table, id=1, value=unstorable)
+            assert batch.get(self.table, id=1)["value"] == unstorable
+            batch.update(self.table, id=1, value=replacement)
+            batch.update(self.table, id=2, value=unstorable)
+            batch.upsert(self.table, id=3, value=unstorable)
+            batch.delete(self.table, id=3)
+
+    assert project(Sample, [make_event(events.Captured)] * 2)["sample"] == [{"id": 1, "value": replacement}]
+
+
+def test_a_handler_can_cap_a_sum_that_overflows_within_its_event():
+    def handler(batch, table):
+        batch.increment(table, id="a", n=2**30)
+        batch.update(table, id="a", n=min(batch.get(table, id="a")["n"], 2**31 - 1))
+
+    assert rows_after(handler)[0]["n"] == 2**31 - 1
+
+
+def test_a_failed_read_fails_the_batch_even_if_the_handler_catches_the_error():
+    """A replay reads outside a transaction, so PostgreSQL would accept the writes that follow a cancelled query."""
+
+    class Sample(Projection):
+        name = "sample"
+        table = Table("sample", {"id": "integer", "n": "integer"}, key=["id"])
+
+        @handles(events.Captured)
+        def on(self, envelope, batch):
+            with suppress(Exception):
+                batch.get(self.table, id=1)
+            batch.increment(self.table, id=1, n=1)
+
+    class FailingStore:
+        def read(self, table, keys):
+            raise TimeoutError
+
+    envelope = events.Envelope(1, datetime(2026, 3, 1, tzinfo=UTC), make_event(events.Captured))
+    with pytest.raises(TimeoutError):
+        HandlerBuffer(Sample(), FailingStore(), is_empty=False).handle([envelope])
