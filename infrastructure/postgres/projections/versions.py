@@ -139,21 +139,21 @@ def warn_about_subscribers(connection: Connection, *, old: dict[str, Any], new: 
         if old.get(table) != new.get(table):
             log.warning(
                 "projection.replicated_table_changes",
-                table=table,
-                definition=new.get(table, "dropped"),
+                name=table,
+                detail=new.get(table, "dropped"),
                 reason="logical replication does not send table definitions, so a subscriber can stop or miss rows",
-                fix="make the same change on each subscriber. For a new table, check that the publication includes "
+                advice="make the same change on each subscriber. For a new table, check that the publication includes "
                 "it, and run ALTER SUBSCRIPTION ... REFRESH PUBLICATION",
             )
         arguments = {"schema": ddl.live_schema, "name": table}
         for (publication,) in connection.execute(_SQL["partial_publications"], arguments):
             log.warning(
                 "projection.partial_publication",
-                table=table,
-                publication=publication,
+                name=table,
+                subject=publication,
                 reason="a switch deletes and inserts every row, but the publication omits deletes or inserts, so a "
                 "subscriber can stop or miss rows",
-                fix="publish both operations before the switch, or copy the table to the subscriber again afterwards",
+                advice="publish both operations before the switch, or copy the table to the subscriber again afterwards",
             )
 
 

@@ -232,7 +232,9 @@ def test_the_commands_warn_about_what_replication_does_not_send(databases, tmp_p
         }
         result = Program(tmp_path, settings).call(*command.split())
         assert result.code == 0, result.err
-        return re.findall("replicated_table_changes|partial_publication", result.err)
+        found = re.findall("replicated_table_changes|partial_publication", result.err)
+        assert len(re.findall('"name": .*"(?:detail|subject)": .*"advice": ', result.err)) == len(found)
+        return found
 
     dsn = databases.publisher
     execute(dsn, "CREATE PUBLICATION reports FOR ALL TABLES")
