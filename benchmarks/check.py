@@ -9,7 +9,8 @@ The others come from short runs of `benchmarks.custom_steps`, `checkout`, `growt
 are the longest, and have two rounds. They store label files, and a further case without them gives their cost.
 
 Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts, the provider requests of
-`benchmarks.waiting` and the work per order of `benchmarks.counts` do not depend on the speed of the machine.
+`benchmarks.waiting`, the work per order of `benchmarks.counts` and the statements of `benchmarks.replay` do not depend
+on the speed of the machine.
 """
 
 import argparse
@@ -30,6 +31,7 @@ from benchmarks.machine import describe
 from benchmarks.machine_baselines import commits
 from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, add_past_and_today, preloaded_database
 from benchmarks.reconcile import reconcile_cpu_s
+from benchmarks.replay.installation import installation as replay_installation
 
 ROUNDS = 3
 ORDERS = 400
@@ -38,6 +40,8 @@ COMMITS_S = 2.0
 CHECKOUT_ORDERS = 1_000
 CHECKOUT_ROUNDS = 2
 OLDER_ORDERS, TODAYS_ORDERS = 4_000, 200
+REPLAY_ORDERS = 5_000  # too few for a child process, whose statements would not be counted
+REPLAY_BOUNDS = {"built_in": 9, "per_order": 8, "per_order_with_get": 8}
 IDLE_WARMUP_S, IDLE_S = 40, 60
 SLOW_TRIGGER = """
     CREATE FUNCTION scan_events() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -143,6 +147,17 @@ def order_counts() -> list[Ratio]:
     return [Ratio(name=name, value=measured[name], bound=bound) for name, bound in counts.BOUNDS.items()]
 
 
+def replay_counts() -> list[Ratio]:
+    """A query for each `batch.get` would add hundreds of statements per 1,000 events."""
+    results = []
+    with replay_installation(REPLAY_ORDERS) as ours:
+        for case, bound in REPLAY_BOUNDS.items():
+            events = ours.count_events(handled_only=case != "built_in")
+            value = 1000 * ours.measure(case).statements / events
+            results.append(Ratio(name=f"replay of {case}: statements per 1,000 events", value=value, bound=bound))
+    return results
+
+
 def _cost(results: list[Figures]) -> float:
     return min(result.worker_us + result.postgres_us for result in results)
 
@@ -159,6 +174,7 @@ def main() -> None:
         results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *idle_results.result()]
     results += waiting_counts()
     results += order_counts()
+    results += replay_counts()
     for ratio in results:
         status = "ok" if ratio.value <= ratio.bound else "TOO HIGH"
         sys.stdout.write(f"{ratio.name:66}{ratio.value:>7.2f}  at most {ratio.bound:>4}  {status}\n")
