@@ -1,6 +1,7 @@
 """Commands that collect a payment or record a payment update from the payment gateway."""
 
 from dataclasses import dataclass, field
+from datetime import date, timedelta
 from enum import StrEnum
 
 from orderwright.application.commands.command import (
@@ -18,11 +19,11 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process import AwaitedPaymentReceived, OrderView
+from orderwright.domain.process import AwaitedPaymentReceived, BankDetailsRecorded, OrderView
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.accounts.capture_amounts import outstanding_value, parcel_value, value_handed_over
-from orderwright.domain.process.core.context import Changes, on_order, on_payment
+from orderwright.domain.process.core.context import Changes, on_order, on_payment, on_process
 from orderwright.domain.process.payments import awaited_payment, unpaid_parcels
 from orderwright.domain.process.payments.amount_due import (
     due_before_shipping,
@@ -86,7 +87,7 @@ class ChangePaymentToken(OrderCommand):
         return earlier.after.order.payment_token == stored_token(self.token, earlier.after, context)
 
 
-@redact_repr("note")
+@redact_repr("note", "bank_reference")
 @dataclass(frozen=True, kw_only=True)
 class CollectPayment(OrderCommand):
     """Resolve a failed payment: charge again, record a payment made elsewhere, or write off the amount.
@@ -105,6 +106,8 @@ class CollectPayment(OrderCommand):
         amount: What the customer paid elsewhere, in minor units. After a failed payment, it must be the amount due.
         excess: The part of `amount` beyond what is still to pay. For a paid order, that is all of it.
         note: An explanation, stored in the order's history.
+        bank_date: The day on which the bank booked a payment made elsewhere, for the movements report.
+        bank_reference: That payment's reference on the bank statement. It is stored as personal data.
     """
 
     operation = "collect"
@@ -121,6 +124,8 @@ class CollectPayment(OrderCommand):
     amount: int | None = None
     note: str = ""
     excess: int | None = None
+    bank_date: date | None = None
+    bank_reference: str = ""
 
     def validate(self) -> dict[str, object]:
         how = one_of(Collection, self.how, "how")
@@ -132,9 +137,42 @@ class CollectPayment(OrderCommand):
             positive(self.excess, "excess")
             if self.amount is None or self.amount < self.excess:
                 raise CommandRefused("give the whole amount that has arrived, including the excess", field="amount")
-        return {"how": how, "note": parse_note(self.note)}
+        if self.bank_date is not None and type(self.bank_date) is not date:
+            raise CommandRefused("must be a date without a time", field="bank_date")
+        reference = parse_note(self.bank_reference.strip(), "bank_reference")
+        if (self.bank_date or reference) and how is not Collection.ELSEWHERE:
+            raise CommandRefused("a bank date or reference applies only to a payment made elsewhere", field="how")
+        return {"how": how, "note": parse_note(self.note), "bank_reference": reference}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        changes = self._collect(view, context)
+        if not (self.bank_date or self.bank_reference):
+            return changes
+        latest_date = context.now.date() + timedelta(days=1)  # the bank's time zone can be ahead of UTC
+        if self.bank_date and self.bank_date > latest_date:
+            raise CommandRefused(
+                "the bank date is in the future; record only money that has arrived", field="bank_date"
+            )
+        if self.effect(Transition.of(view, changes)).settled:
+            reference = context.encrypt(view, self.bank_reference)
+            details = BankDetailsRecorded(bank_date=self.bank_date, by=context.actor, note=reference, at=context.now)
+            return changes + on_process(view, details)
+        if not self._repeats_bank_details(context.recorded(BankDetailsRecorded), context):
+            raise CommandRefused(
+                "this amount is already recorded, but not with this bank date and reference; if the customer paid it "
+                "twice, enter it as the excess too"
+            )
+        return changes
+
+    def _repeats_bank_details(self, recorded: list[BankDetailsRecorded], context: CommandContext) -> bool:
+        """Compare only the details that the request gives. An erased reference matches any other."""
+        if self.bank_date:
+            recorded = [event for event in recorded if event.bank_date == self.bank_date]
+        if self.bank_reference:
+            recorded = [event for event in recorded if context.decrypt(event.note) in {None, self.bank_reference}]
+        return bool(recorded) or not (self.bank_date or self.bank_reference)
+
+    def _collect(self, view: OrderView, context: CommandContext) -> Changes:
         due = due_before_shipping(view)
         has_unpaid_goods = bool(unpaid_parcels.unpaid_parcel_numbers(view) or cancelled_surplus(view))
         if self.how is Collection.ELSEWHERE:
@@ -291,7 +329,9 @@ class CollectPayment(OrderCommand):
         # `charged` promises only an attempt: the cancellation released the authorization, and a new one may fail.
         return Effect(units=units, charged=value_handed_over(change.after) - value_handed_over(change.before))
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        if not self._repeats_bank_details(earlier.find(BankDetailsRecorded), context):
+            return False
         recorded = self.effect(earlier).settled
         if recorded and self.amount not in {None, recorded.amount}:
             return False

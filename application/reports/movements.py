@@ -7,7 +7,9 @@ from typing import Any, NamedTuple, get_args
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.order_views import read_histories, view_of
+from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.outside_journal import OUTSIDE_EVENTS, Entry, entries
 from orderwright.application.reports.payments import PaymentRow, gateway_rows
@@ -15,7 +17,7 @@ from orderwright.application.reports.period import Period
 from orderwright.application.reports.sales import ORDERS_PER_READ
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.payment import AuthorizationStarted, CaptureStarted, PaymentEvent
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import BankDetailsRecorded, OrderView
 from orderwright.domain.returns import ReplacementLinked
 from orderwright.domain.streams import payment_stream, require_order_id
 from orderwright.domain.values import major_units
@@ -42,10 +44,12 @@ class MovementRow(NamedTuple):
     original_order_id: str
     recorded_at: str
     position: int
+    bank_date: str = ""
+    bank_reference: str = ""
 
 
-def movement_rows(store: HistoryStore, period: Period) -> Iterator[MovementRow]:
-    """Yield the period's rows, oldest first.
+def movement_rows(store: HistoryStore, period: Period, *, decryptor: Decryptor = REDACTED) -> Iterator[MovementRow]:
+    """Yield the period's rows, oldest first. Without a `decryptor`, the bank references are redacted.
 
     The report reads an order at its first event in the period, and keeps the rows of its later events in memory. It
     reads the order again only if those rows exceeded the memory limit, or if an event committed after the first read.
@@ -58,13 +62,19 @@ def movement_rows(store: HistoryStore, period: Period) -> Iterator[MovementRow]:
                 history.sort(key=lambda recorded: recorded.position)
                 last = history[-1] if len(pending) < MAX_PENDING_EVENTS else page[-1]
                 positions = range(page[0].position, last.position + 1)
-                pending |= _rows_by_position(store, order_id, history, positions, period)
+                pending |= _rows_by_position(store, order_id, history, positions, period, decryptor=decryptor)
         for recorded in page:
             yield from pending.pop(recorded.position, ())  # a failover can have lost the event
 
 
 def _rows_by_position(
-    store: HistoryStore, order_id: str, history: Sequence[RecordedEvent], positions: range, period: Period
+    store: HistoryStore,
+    order_id: str,
+    history: Sequence[RecordedEvent],
+    positions: range,
+    period: Period,
+    *,
+    decryptor: Decryptor,
 ) -> dict[int, list[MovementRow]]:
     """Return a list of rows, which can be empty, for each of the report's events within `positions` and the period."""
     start = period.start
@@ -78,9 +88,15 @@ def _rows_by_position(
     payment_events = [recorded for recorded in history if recorded.stream == stream]
     for row in gateway_rows(payment_events, rows, period):
         rows[row.position].append(_gateway_row(row))
+    bank_details = {each.meta.command_id: each.event for each in history if isinstance(each.event, BankDetailsRecorded)}
     for recorded, view, entry in entries(order_id, history, _original(store, history)):
         if recorded.position in rows:
-            rows[recorded.position].append(_outside_row(entry, recorded, view, period))
+            movement = _outside_row(entry, recorded, view, period)
+            details = bank_details.get(recorded.meta.command_id)
+            if details and entry.received:
+                reference = decryptor.decrypt_note(details.note) if details.note else ""
+                movement = movement._replace(bank_date=str(details.bank_date or ""), bank_reference=reference)
+            rows[recorded.position].append(movement)
     return rows
 
 

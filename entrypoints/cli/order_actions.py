@@ -35,7 +35,7 @@ from orderwright.entrypoints.cli.arguments import (
     read_input,
 )
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
+from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage, usage_errors
 from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
 from orderwright.entrypoints.cli.orders import app
 from orderwright.entrypoints.cli.refund_and_exchange_options import Texts, parse_texts
@@ -231,7 +231,7 @@ def resend(
 
 
 @command(app, "collect", options=WRITE_OPTIONS)
-def collect(
+def collect(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     *,
     order_id: OrderId,
@@ -253,6 +253,10 @@ def collect(
         str | None,
         typer.Option(help="part of --amount beyond what is still to pay, which is then listed as money owed"),
     ] = None,
+    bank_date: Annotated[
+        str | None, typer.Option(metavar="DATE", help="day on which the bank booked the payment, such as 2026-11-23")
+    ] = None,
+    bank_reference: Annotated[str, typer.Option(help="reference of the payment on the bank statement")] = "",
     note: Note = "",
 ) -> int:
     """Record a payment that an order awaits, or resolve a failed payment.
@@ -267,7 +271,10 @@ def collect(
     To report that a customer has picked up a parcel, use `parcels collected`.
     """
     from orderwright.application.payments.commands import Collection, CollectPayment
+    from orderwright.application.time_input import parse_date
 
+    with usage_errors("--"):
+        booked_on = None if bank_date is None else parse_date(bank_date, field="bank-date")
     encoded = parse_id(order_id, "ORDER")
     note = parse_note(note)
     with cli.runtime() as runtime:
@@ -275,7 +282,13 @@ def collect(
         paid = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
         overpaid = None if excess is None else parse_amount(cli, excess, handler.currency(encoded), option="--excess")
         request = CollectPayment(
-            order_id, how=Collection(how.replace("-", "_")), amount=paid, excess=overpaid, note=note
+            order_id,
+            how=Collection(how.replace("-", "_")),
+            amount=paid,
+            excess=overpaid,
+            note=note,
+            bank_date=booked_on,
+            bank_reference=bank_reference,
         )
         result = apply(cli, runtime, request)
     exit_code = report(cli, request, result)

@@ -5,13 +5,14 @@ from typing import Annotated, Literal
 
 import typer
 
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import usage_errors
 
 
 @command(app, "report", example="report sales --from 2026-11-01 --to 2026-11-30 --output csv")
-def report(
+def report(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     name: Annotated[
         Literal["sales", "movements", "payments", "shipments", "returns", "stock"],
@@ -33,6 +34,9 @@ def report(
         Literal["table", "csv", "json", "jsonl"], typer.Option("--output", "-o", help="output format")
     ] = "table",
     as_json: Annotated[bool, typer.Option("--json", help="shorthand for --output json")] = False,
+    bank_references: Annotated[
+        bool, typer.Option("--bank-references", help="show the movements' bank references, which are personal data")
+    ] = False,
 ) -> None:
     """Export sales, money movements, payments, shipments, returns or stock for a range of days.
 
@@ -45,6 +49,7 @@ def report(
 
     Movements: the rows of the payments report, with the `payment_method` `gateway`, and each `receipt` and `repayment`
     outside the gateway. A correction is a later `receipt_reversed` or `repayment_reversed` row with a negative amount.
+    `bank_date` and `bank_reference` are what staff entered with a payment. The reference is redacted by default.
 
     Payments: only the gateway's money. `source` is `orderwright`, `checkout` (captured before the order arrived) or
     `provider` (such as a refund in the Stripe Dashboard). A refund counts once the provider accepts it. If it fails
@@ -64,15 +69,20 @@ def report(
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
     number of units that came from other warehouses, and `in_transit` those still on their way to this one.
     """
+    from orderwright.application.reports.movements import movement_rows
     from orderwright.application.reports.period import Period
     from orderwright.application.reports.period_reports import REPORTS
 
     with usage_errors("--"):
+        if bank_references and name != "movements":
+            raise CommandRefused("only the movements report has bank references", field="bank-references")
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
     cli.has_result = True
     if as_json:
         output_format = "json"
     with cli.runtime() as runtime:
         rows = REPORTS[name].rows(runtime.queries.event_log, period)
+        if bank_references:
+            rows = movement_rows(runtime.queries.event_log, period, decryptor=runtime.queries.order_detail.keys())
         cli.export(rows, REPORTS[name].columns, output_format)
     cli.echo(f"{name} from {period.first} to {period.last} ({period.zone})")

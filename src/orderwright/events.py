@@ -130,6 +130,7 @@ from orderwright.domain.personal import Sealed as Sealed
 from orderwright.domain.process.core.events import AmountNoticePrepared as AmountNoticePrepared
 from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
 from orderwright.domain.process.core.events import AwaitedPaymentReceived as AwaitedPaymentReceived
+from orderwright.domain.process.core.events import BankDetailsRecorded as BankDetailsRecorded
 from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
 from orderwright.domain.process.core.events import EarlierRefundsDecided as EarlierRefundsDecided

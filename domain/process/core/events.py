@@ -216,6 +216,21 @@ class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
         return f"{self.item} dismissed from the needs-attention list"
 
 
+class BankDetailsRecorded(TimelineEvent, frozen=True, kw_only=True):
+    """Staff said how the bank statement lists the payment that the same command recorded.
+
+    `note` is the bank reference, which can name the payer. Either it or `bank_date` can be empty.
+    """
+
+    bank_date: date | None
+    by: str
+    note: Note
+    at: datetime
+
+    def _summary(self) -> str:
+        return f"bank date {self.bank_date} recorded" if self.bank_date else "bank reference recorded"
+
+
 class CommentAdded(TimelineEvent, frozen=True, kw_only=True):
     """A staff member commented on the order. The comment is for other staff and does not affect processing."""
 
@@ -430,6 +445,7 @@ ProcessEvent = (
     | LabelRateRefused
     | EmailResendRequested
     | AttentionDismissed
+    | BankDetailsRecorded
     | CommentAdded
     | OutsideRefundApproved
     | OutsideRefundWithdrawn

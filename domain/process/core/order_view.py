@@ -231,7 +231,7 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             return replace(process, dismissed=process.dismissed | {event.item})
         case process_events.ServiceMessageReceived():
             return replace(process, messages={**process.messages, (event.step, event.part, event.ordinal): event.note})
-        case process_events.CommentAdded() | process_events.LabelRateRefused():
+        case process_events.CommentAdded() | process_events.LabelRateRefused() | process_events.BankDetailsRecorded():
             return process
         case process_events.ShopChangeDetected():
             return replace(process, shop_changes=(*process.shop_changes, event))

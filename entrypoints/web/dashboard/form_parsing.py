@@ -2,6 +2,7 @@
 
 import re
 from contextlib import suppress
+from datetime import date
 from enum import StrEnum
 from typing import TypeVar
 
@@ -11,6 +12,7 @@ from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.refusal import Refusal
+from orderwright.application.time_input import parse_date
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.entrypoints.web.dashboard.formatting import money
@@ -20,6 +22,11 @@ E = TypeVar("E", bound=StrEnum)
 _ID = re.compile(r"[0-9a-f]{32}")
 _UNITS = re.compile(r"[0-9]{1,9}")
 _POSITION = re.compile(r"[0-9]{1,18}")
+
+
+def optional_date(request: Request, name: str, *, field: str | None = None) -> date | None:
+    entered = request.form.get(name, "").strip()
+    return parse_date(entered, field=field or name) if entered else None
 
 
 def note(request: Request) -> str:

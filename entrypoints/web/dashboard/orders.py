@@ -55,7 +55,14 @@ from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, 
 from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
 from orderwright.entrypoints.web.dashboard.display_text import means_of_payment, spaced, status
-from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_amount, whole_number
+from orderwright.entrypoints.web.dashboard.form_parsing import (
+    choice,
+    lines,
+    note,
+    optional_date,
+    parse_amount,
+    whole_number,
+)
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_history import tell_story, timeline
 from orderwright.entrypoints.web.dashboard.products import with_names
@@ -375,7 +382,8 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
 def collect(context: RequestContext, order_id: str) -> ViewResult:
     """Resolve parcels that shipped but are unpaid."""
     how = choice(context.request, "resolution", Collection)
-    return confirm_on_order(context, CollectPayment(order_id, how=how, note=note(context.request)), *_COLLECTIONS[how])
+    command = _collect_command(context, order_id, how)
+    return confirm_on_order(context, command, *_COLLECTIONS[how], details=bank_details(command))
 
 
 def record_payment(context: RequestContext, order_id: str) -> ViewResult:
@@ -385,10 +393,28 @@ def record_payment(context: RequestContext, order_id: str) -> ViewResult:
         raise CommandRefused("enter the amount that the customer has paid", field="amount")
     entered = context.request.form.get("excess", "").strip()
     excess = parse_amount(entered, context.currency(order_id), "excess") if entered else None
-    command = CollectPayment(
-        order_id, how=Collection.ELSEWHERE, amount=amount, excess=excess or None, note=note(context.request)
+    command = _collect_command(context, order_id, Collection.ELSEWHERE, amount=amount, excess=excess or None)
+    return confirm_on_order(context, command, "Payment recorded.", "Record a payment", details=bank_details(command))
+
+
+def bank_details(command: CollectPayment) -> list[str]:
+    """Return the entered bank date and reference for a confirmation."""
+    entered = {"Bank date": command.bank_date, "Bank reference": command.bank_reference}
+    return [f"{label}: {value}" for label, value in entered.items() if value]
+
+
+def _collect_command(
+    context: RequestContext, order_id: str, how: Collection, *, amount: int | None = None, excess: int | None = None
+) -> CollectPayment:
+    return CollectPayment(
+        order_id,
+        how=how,
+        amount=amount,
+        excess=excess,
+        note=note(context.request),
+        bank_date=optional_date(context.request, "bank_date"),
+        bank_reference=context.request.form.get("bank_reference", ""),
     )
-    return confirm_on_order(context, command, "Payment recorded.", "Record a payment")
 
 
 def address(context: RequestContext, order_id: str) -> ViewResult:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.payments.commands import Collection, CollectPayment
 from orderwright.application.queries.display_formatting import counted
+from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
@@ -23,8 +24,9 @@ from orderwright.domain.process.payments.awaited_payment import most_receivable
 from orderwright.domain.text import Text, join, upper_first
 from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
-from orderwright.entrypoints.web.dashboard.form_parsing import note, page_position, parse_amount
-from orderwright.entrypoints.web.dashboard.order_list import TABS, filter_parameters, parse_filter
+from orderwright.entrypoints.web.dashboard.form_parsing import note, optional_date, page_position, parse_amount
+from orderwright.entrypoints.web.dashboard.order_list import TABS, awaited_means, filter_parameters, parse_filter
+from orderwright.entrypoints.web.dashboard.orders import bank_details
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 MAX_ORDERS = 200
@@ -38,6 +40,7 @@ class _Row(NamedTuple):
     is_recordable: bool
     is_from_shop: bool
     on_delivery: int
+    means: str
 
 
 class _Payment(NamedTuple):
@@ -57,7 +60,7 @@ def selection_form(name: str, context: RequestContext) -> Page:
     rows = {decode_id(view.order_id): _row(view) for view in query.views(order_ids)}
     data = {
         "rows": [(order, rows[order.order_id]) for order in orders if rows[order.order_id].awaited],
-        "names": context.customer_names(order_ids),
+        "names": context.customer_names(order_ids, with_company=True),
         "params": {**filter_parameters(context), **TABS["Unpaid"]},
         "before": orders[-1].placed_position if len(orders) == MAX_ORDERS else None,
     }
@@ -87,6 +90,7 @@ def _row(view: OrderView) -> _Row:
         is_recordable=most_receivable(view) > 0 and not view.returns.link,
         is_from_shop=outside.is_reported,
         on_delivery=outside.on_delivery,
+        means=awaited_means(view),
     )
 
 
@@ -97,7 +101,16 @@ def _preview(context: RequestContext, order_ids: Sequence[str]) -> Preview | Red
         view = context.order_view(order_id)
         entered = context.request.form.get(f"amount:{order_id}", "")
         amount = parse_amount(entered, view.placed.total.currency, f"Order {order_id}")
-        command = CollectPayment(order_id, how=Collection.ELSEWHERE, amount=amount, note=note(context.request))
+        command = CollectPayment(
+            order_id,
+            how=Collection.ELSEWHERE,
+            amount=amount,
+            note=note(context.request),
+            bank_date=optional_date(context.request, f"date:{order_id}", field=f"Order {order_id}"),
+            bank_reference=parse_note(
+                context.request.form.get(f"reference:{order_id}", "").strip(), f"Order {order_id}"
+            ),
+        )
         try:
             payments.append(_dry_run(context, view, command, amount))
         except CommandRefused as refusal:
@@ -131,6 +144,7 @@ def _dry_run(context: RequestContext, view: OrderView, command: CollectPayment, 
         description += Text(", which leaves ", view.money(row.awaited - amount), " to pay")
     if amount > row.awaited - row.on_delivery:
         description += ". This lowers the cash on delivery"
+    description = join(". ", [description, *bank_details(command)])
     if result.notice:
         description += Text(". ", upper_first(result.notice))
     return _Payment(command, key, view.money(amount), result.effect, description)

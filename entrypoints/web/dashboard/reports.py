@@ -7,6 +7,7 @@ from itertools import chain
 from werkzeug import Response
 
 from orderwright.application.files.csv_export import csv_chunks
+from orderwright.application.reports.movements import movement_rows
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.period_reports import REPORTS
 from orderwright.application.reports.sales_summary import Limit, summarize_sales
@@ -31,6 +32,9 @@ def index(context: RequestContext) -> Page | Response:
         return Page("reports.html", {**data, "errors": field_errors(error)}, 409)
     if report := REPORTS.get(name):
         rows = report.rows(runtime.queries.event_log, period)
+        if name == "movements" and context.reveals_personal_data():
+            context.log_access(f"bank references from {period.first} to {period.last}")
+            rows = movement_rows(runtime.queries.event_log, period, decryptor=runtime.queries.order_detail.keys())
         return csv_download(f"{name}_{period.first}_{period.last}.csv", report.columns, rows)
     if name:
         return Page("reports.html", data, 404)

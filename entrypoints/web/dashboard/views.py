@@ -80,12 +80,12 @@ class RequestContext:
             self.runtime.web_users().log_data_access(self.user.actor, [what])
             logged.add(entry)
 
-    def customer_names(self, order_ids: Iterable[str]) -> dict[str, str]:
+    def customer_names(self, order_ids: Iterable[str], *, with_company: bool = False) -> dict[str, str]:
         """Return the names for a list by order ID, with one log entry. Return none unless it shows personal data."""
         if not self.shows_personal_data():
             return {}
         encoded_ids = [encode_id(order_id) for order_id in order_ids]
-        names = self.runtime.queries.order_detail.customer_names(encoded_ids)
+        names = self.runtime.queries.order_detail.customer_names(encoded_ids, with_company=with_company)
         if names:
             self.log_access(f"names in the orders {', '.join(names)}")
         return names

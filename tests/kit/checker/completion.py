@@ -23,6 +23,7 @@ ALLOWED_AFTER_CLOSE = {
     "ShopRefundRequested",
     *("AwaitedPaymentReceived", "ReplacementUnpaid"),
     *("ProviderAssigned", "ProviderChangeDetected"),
+    "BankDetailsRecorded",
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     *("ContactChanged", "EmailResendRequested", "AmountNoticePrepared", "LabelRateRefused"),

@@ -332,6 +332,7 @@ SHAPES |= {
 }
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
+    "BankDetailsRecorded": {"bank_date": "date?", **_DECIDED_2},
     "CommentAdded": _DECIDED_2,
     "AwaitedPaymentReceived": {"amount": MONEY, "instead_of_cash?": "count", "ended_parcels?": ["count"], **_DECIDED_2},
     "ReplacementUnpaid": {"order_id": "key", "amount": MONEY, "at": "timestamp"},

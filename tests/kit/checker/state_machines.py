@@ -565,6 +565,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ShopConflictResolved",
             "OutsideRefundWithdrawn",
             "EarlierRefundsDecided",
+            "BankDetailsRecorded",
             "CommentAdded",
             "AwaitedPaymentReceived",
             "ReplacementUnpaid",

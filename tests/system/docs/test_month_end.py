@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.testing.fixtures import (  # noqa: F401
     orderwright_pipeline,
     orderwright_settings,
@@ -146,3 +148,23 @@ def test_two_months_agree_with_the_ledger_and_the_first_does_not_change(office):
     assert office.close(end_of_next_month(first_end).date()) == second
     assert office.close(first_end.date()) == first
     assert office.export("2020-01-01", first_end.date()) == files
+
+
+@pytest.mark.parametrize("fields", [INVOICE, TRANSFER])
+def test_a_bank_reference_is_reported_on_request_and_exported_and_erased_with_the_customer(office, fields):
+    def bank_columns(*options):
+        [row] = office.shell.json("report", "movements", "--from", "2020-01-01", "--to", "2100-01-01", *options)
+        return row["bank_date"], row["bank_reference"]
+
+    office.submit("o1", customer_id="c-1", **fields)
+    collect = "orderwright orders collect o1 --how elsewhere --amount 30.00 --bank-date 2021-01-29"
+    for key in ("--key first", "--key first", ""):
+        office.shell.run(f"{collect} --bank-reference PAYER-0042 {key}")
+    with pytest.raises(CommandRefused):
+        office.do(c.CollectPayment("o1", how="elsewhere", amount=3000, bank_reference="PAYER-0043"))
+    office.pipeline.run_until_idle()
+    assert bank_columns() == ("2021-01-29", REDACTED_PLACEHOLDER)
+    assert bank_columns("--bank-references") == ("2021-01-29", "PAYER-0042")
+    assert "PAYER-0042" in office.shell.run("orderwright customers export c-1")
+    office.shell.run("orderwright customers erase c-1 --yes --reason requested")
+    assert bank_columns("--bank-references") == ("2021-01-29", "erased")

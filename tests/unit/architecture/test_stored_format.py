@@ -7,6 +7,7 @@ SCHEMAS_BY_MIGRATION = {
     119: 240,
     120: 242,
     122: 244,
+    123: 245,
 }
 """The number of event schemas that can be stored from each migration on. Never change a released migration's entry."""
 

@@ -241,7 +241,7 @@ ROWS = [
     Row(
         then(picking, c.CancelOrder("o1"), c.ShipParcel("o1", parcel=1, tracking="T1")),
         c.CollectPayment("o1", how="elsewhere"),
-        {"how": "written_off", "amount": 100},
+        {"how": "written_off", "amount": 100, "bank_date": date(2020, 1, 31), "bank_reference": "INV 1"},
     ),
     Row(paid_by_gift_card, c.CollectPayment("o1", how="elsewhere", amount=100, excess=100), {"excess": 50}),
     Row(picking, AddComment("o1", note="called"), {"note": "called again"}),

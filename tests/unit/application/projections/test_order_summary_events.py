@@ -13,7 +13,7 @@ IGNORED = {
     "ShopConflictResolved",
     "ShopRefundRequested",
     *("ProviderAssigned", "ProviderChangeDetected"),
-    *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "ServiceMessageReceived"),
+    *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "BankDetailsRecorded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),

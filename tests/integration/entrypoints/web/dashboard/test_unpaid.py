@@ -166,3 +166,40 @@ def test_wrong_input_records_nothing_and_keeps_the_filter(shop):
     fields = ParsedPage(refused.text).forms[-1][1]
     assert {name: value for name, value in fields.items() if ":" in name} == {"order:o1": "0-2499", "amount:o1": "ten"}
     assert awaited(shop) == [2499] * 3
+
+
+def bank_columns(shop, query=""):
+    rows = csv.DictReader(shop.browser.get(f"/reports?report=movements{query}").text.splitlines())
+    return [(row["order_id"], row["bank_date"], row["bank_reference"]) for row in rows if row["type"] == "receipt"]
+
+
+def test_both_forms_store_bank_details_and_the_report_reveals_references_on_request(shop):
+    shop.browser.submit("/order/o1", "/record-payment/", bank_date="2021-01-29", bank_reference="=INV 1")
+    fields = {"order:o3": "0-2499", "date:o3": "2021-01-28", "order:o/2": "0-2499", "reference:o/2": "INV 2"}
+    shop.browser.submit(UNPAID, FORM, **fields)
+    assert sorted(bank_columns(shop, "&reveal=1")) == [
+        ("o/2", "", "INV 2"),
+        ("o1", "2021-01-29", "'=INV 1"),
+        ("o3", "2021-01-28", ""),
+    ]
+    assert "INV" not in str(bank_columns(shop))
+    assert "INV 1" not in shop.browser.get("/order/o1").text
+    assert "INV 1" in shop.browser.get("/order/o1?reveal=1").text
+
+
+@pytest.mark.parametrize("day", ["29.01.2021", "2999-01-29"])
+def test_a_malformed_or_future_bank_date_records_nothing(shop, day):
+    assert shop.browser.submit("/order/o1", "/record-payment/", bank_date=day).status_code == 409
+    assert awaited(shop)[0] == 2499
+
+
+@pytest.mark.parametrize("path", [UNPAID, f"{FORM}?awaits_payment=1"])
+def test_unpaid_orders_show_the_awaited_means_and_on_request_the_company(shop, path):
+    payer = {"name": "Test Payer", "company": "Test Company", "street": "1 Test Street", "city": "Berlin"}
+    settled = [{"by": "Gift card", "amount": 499}, {"by": "Trade account", "amount": 2000, "paid_later": True}]
+    shop.order("o5", CUP, settled=settled, bill_to={**payer, "postal_code": "10115", "country": "DE"})
+    page = shop.browser.get(path).text
+    assert "Trade account" in page
+    assert "Gift card" not in page
+    assert "Test Company" not in page
+    assert "Test Company, Test Payer" in shop.browser.get(f"{path}&reveal=1").text

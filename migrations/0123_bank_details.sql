@@ -1,0 +1,3 @@
+-- Older processes cannot read the event BankDetailsRecorded.
+
+SELECT end_older_processes();
