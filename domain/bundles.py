@@ -9,10 +9,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused, RefusalCode
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.values import OrderLine, Units, add_units, by_line, spread, subtract_units
+from orderwright.domain.variations import Variations, as_parent
 
 
 class Component(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
@@ -93,20 +95,39 @@ def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tup
 
 
 def expand_lines(
-    lines: Sequence[OrderLine], recipes: Recipes, first: int
+    lines: Sequence[OrderLine], recipes: Recipes, first: int, variations: Variations | None = None
 ) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
-    """Return `OrderPlaced.lines` and `.bundles`. Lines with a recipe become components, numbered from `first`."""
+    """Return `OrderPlaced.lines` and `.bundles`. Lines with a recipe become components, numbered from `first`.
+
+    Lines and components that name one of the `variations` get its parent's SKU.
+    """
+    variations = variations or {}
     ordinary: list[OrderLine] = []
     components: list[OrderLine] = []
     bundles: list[BundleLine] = []
-    for line in lines:
+    for named in lines:
+        line = as_parent(named, variations)
         if recipe := recipes.get(line.sku):
             bundle, parts = expand(line, recipe, first + len(components))
+            if variations:
+                parts = tuple(as_parent(part, variations) for part in parts)
+                stocked = tuple(replace(each, sku=part.sku) for each, part in zip(recipe, parts, strict=True))
+                bundle = replace(bundle, components=stocked)
             bundles.append(bundle)
             components += parts
         else:
             ordinary.append(line)
     return (*ordinary, *components), tuple(bundles)
+
+
+def stock_recipe(recipe: Recipe, variations: Variations) -> Recipe:
+    """Return the recipe with one component for each SKU whose stock it takes."""
+    merged: dict[str, Component] = {}
+    for part in recipe:
+        sku = variations[part.sku].parent_sku if part.sku in variations else part.sku
+        earlier = merged[sku].quantity if sku in merged else 0
+        merged[sku] = replace(part, sku=sku, quantity=earlier + part.quantity)
+    return tuple(merged.values())
 
 
 def ordered_lines(lines: Sequence[OrderLine], bundles: Sequence[BundleLine]) -> tuple[OrderLine, ...]:

@@ -20,6 +20,7 @@ from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery,
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.stock.queries import StockQuery
+from orderwright.domain.bundles import stock_recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
 
 _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
@@ -29,7 +30,10 @@ def get_stock(context: Context, *, sku: Id) -> Stock:
     """Get the stock of a SKU. An unknown SKU has no units available. A bundle's stock follows from its components."""
     stored, query = stored_id(sku, "sku"), StockQuery(models=context.backend.models)
     configured, untracked = context.backend.warehouses, context.backend.untracked_skus
-    recipe = context.backend.bundles.recipes([stored]).get(stored)
+    recipes, variations = context.backend.bundles.definitions([stored])
+    if stored in variations:
+        stored = variations[stored].parent_sku
+    recipe = stock_recipe(recipes.get(stored, ()), variations)
     rows = query.of_components(recipe) if recipe else query.levels(sku=stored)
     counted = [
         row for row in rows if (not configured or row.warehouse in configured) and row.warehouse not in untracked

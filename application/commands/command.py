@@ -22,6 +22,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, Context, after
 from orderwright.domain.stock import BookingEvent
 from orderwright.domain.values import Units
+from orderwright.domain.variations import Variation
 
 T = TypeVar("T")
 
@@ -38,6 +39,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
     recipes: Mapping[str, Recipe] = {}
     """The current recipes of the bundles among `OrderCommand.new_skus`."""
+    variations: Mapping[str, Variation] = {}
+    """The variations among `OrderCommand.new_skus` and their components."""
     product_names: Callable[[set[str]], Mapping[str, str]] = lambda _skus: {}
     """Looks up the names of encoded SKUs, for new lines that have none."""
     product_weights: Callable[[set[str]], Mapping[str, int]] | None = None
@@ -57,7 +60,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
 
     def names_for(self, view: OrderView, skus: set[str]) -> dict[str, str]:
         """Return the names for lines that join the order: from the shop's product data, or else from its own lines."""
-        own = {line.sku: line.name for line in view.placed.lines_by_number().values() if line.sku in skus and line.name}
+        lines = view.placed.lines_by_number().values()
+        own = {line.sku: line.name for line in lines if line.sku in skus and line.name and not line.variation}
         return own | dict(self.product_names(skus))
 
     def known_warehouse(self, warehouse: str, *, field: str = "warehouse") -> str:
@@ -109,6 +113,8 @@ class OrderCommand(ABC):
     """Whether the command can add stock. The handler then schedules stock allocation for the backordered orders."""
     reads_new_stock: ClassVar[bool] = False
     """Whether `decide` reads the stock of `new_skus`, or of their components, at every warehouse."""
+    resolves_variations: ClassVar[bool] = False
+    """Whether a variation among `new_skus` means its parent. A connector has already chosen the SKUs of its lines."""
     links_replacements: ClassVar[bool] = False
     """Whether all direct and indirect replacements of the order count as linked orders."""
     explanations: ClassVar[tuple[str, ...]] = ("note",)

@@ -29,6 +29,11 @@ class StockContext(NamedTuple):
     actor: str
     now: datetime
 
+    def parents(self, commands: "Sequence[StockCommand]") -> dict[str, str]:
+        """Return the parent's SKU for each of the commands' SKUs that is a variation without its own stock."""
+        _, variations = self.store.bundles.definitions({id_encoding.encode_id(command.sku) for command in commands})
+        return {id_encoding.decode_id(sku): id_encoding.decode_id(each.parent_sku) for sku, each in variations.items()}
+
     def new_bundles(self, commands: "Sequence[StockCommand]") -> set[str]:
         """Return the streams that the commands would start for a bundle, which has no stock of its own."""
         new = {command.stream(): command.sku for command in commands if not self.stock.version(command.stream())}
@@ -73,6 +78,20 @@ class StockCommand(ABC):
     def refuse_bundle(self, bundles: Collection[str]) -> None:
         if self.stream() in bundles:  # the streams that `StockContext.new_bundles` returned
             raise CommandRefused(f"{self.sku} is a bundle, and only its components have stock", field="sku")
+
+    def refuse_variation(self, parents: Mapping[str, str]) -> None:
+        if parent := parents.get(self.sku):
+            raise CommandRefused(
+                f"{self.sku} uses the stock of {parent}; give the total of all its variations under {parent}",
+                field="sku",
+            )
+
+    def applies_to_parent(self, _own: stocks.Stock, /) -> bool:
+        """Return whether a variation's SKU means its parent, given what is still recorded under the variation.
+
+        That suits a change of the stock. A total would overwrite the units of the other variations.
+        """
+        return False
 
     def idempotency_key(self, key: str, /) -> str:
         """Return the key that detects duplicates of this command, given the key that the caller passed."""

@@ -1,7 +1,7 @@
 """Execute stock commands: check their idempotency keys, plan their changes and store them."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import islice
 from typing import Any
@@ -67,7 +67,10 @@ class StockHandler:
         for spelling in stored_spellings(self.key):
             if spelling or parts[0].idempotency_key(""):  # the caller gave a key, or the command has its own
                 ids = [(part.stream(), _command_id(part, spelling)) for part in parts]
-                found = self.store.stock.booked(ids)
+                under_parents = [
+                    (each.stream(), _command_id(part, spelling)) for part, each in self._parents(parts).items()
+                ]
+                found = self.store.stock.booked(ids + under_parents)
                 events = [found.get(command_id, event) for (_, command_id), event in zip(ids, events, strict=True)]
         return events
 
@@ -108,13 +111,28 @@ class StockHandler:
         for part in parts:
             self.require_tracked(part)
         cache, context = self.context(parts)
-        plans = list(zip(type(parts[0]).plan(parts, context), map(self._meta, parts), strict=True))
+        metas = [self._meta(part) for part in parts]  # two variations in one delivery are no duplicates
+        if parents := self._parents(parts):
+            parts = [
+                parents.get(part, part) if part.applies_to_parent(context.stock[part.stream()]) else part
+                for part in parts
+            ]
+            cache, context = self.context(parts)
+        plans = list(zip(type(parts[0]).plan(parts, context), metas, strict=True))
         if not any(needs_orders(plan, context.stock) for plan, _ in plans):
             return StockAddition(self.store, self.warehouses, plans, delay).book(cache, check, dry_run=self.dry_run)
         if len(plans) > 1:
             raise CommandRefused("a write-off affects parcels, so it must be recorded separately")
         [(plan, meta)] = plans
         return StockLoss(self.store, self.policy, self.warehouses, plan).book(cache, meta, check, dry_run=self.dry_run)
+
+    def _parents(self, parts: Sequence[StockCommand]) -> dict[StockCommand, StockCommand]:
+        """Return the same command for the parent, for each one that names a variation."""
+        if self.actor.startswith("shop:"):  # a connector has already chosen its SKUs
+            return {}
+        _, variations = self.store.bundles.definitions({encode_id(part.sku) for part in parts})
+        skus = {decode_id(sku): decode_id(variation.parent_sku) for sku, variation in variations.items()}
+        return {part: replace(part, sku=skus[part.sku]) for part in parts if part.sku in skus}
 
     def _meta(self, command: StockCommand) -> Meta:
         identity = _command_id(command, self.key)

@@ -40,6 +40,7 @@ from orderwright.domain.process import OrderView, Policy, order_stream, react
 from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import require_order_id
+from orderwright.domain.variations import Variations, named_sku, without_skus
 
 log = get_logger()
 
@@ -120,8 +121,7 @@ class Intake:
         try:
             [order] = self._with_stored_ids([order])
             self._validate_payment(order)
-            recipes = self._store.bundles.recipes({id_encoding.encode_id(line.sku) for line in order.lines})
-            placed = self._event(order, self._store.now(), None, recipes)
+            placed = self._event(order, self._store.now(), None, self._definitions([order]))
             if not self._exists(order):
                 return Accepted(order_id=order.order_id)
             return self._outcome(order, placed, self._load_orders([placed.order_id])[placed.order_id], {})
@@ -145,8 +145,8 @@ class Intake:
             self._validate_payment(order)
         keys_fetched_at, now = self._clock(), self._store.now()
         drafts = self._key_store.draft_keys([customer_identity(order) for order in batch]) if self._key_store else None
-        recipes = self._store.bundles.recipes({id_encoding.encode_id(n.sku) for order in batch for n in order.lines})
-        events = [self._event(order, now, drafts.keys[i] if drafts else None, recipes) for i, order in enumerate(batch)]
+        catalog = self._definitions(batch)
+        events = [self._event(order, now, drafts.keys[i] if drafts else None, catalog) for i, order in enumerate(batch)]
         first_by_id = _first_indexes(events)
         existing = self._existing_orders(first_by_id, drafts) if drafts else ()
         new = {order_id: index for order_id, index in first_by_id.items() if order_id not in existing}
@@ -165,7 +165,7 @@ class Intake:
                 for index, key in _store_keys(drafts, requests):
                     owners[index] = key.owner
                     if key.owner != events[index].customer:  # another process created this customer's key first
-                        events[index] = self._event(batch[index], now, key, recipes)
+                        events[index] = self._event(batch[index], now, key, catalog)
                         requests[index] = self._append_request(events[index], traces[events[index].order_id])
                 if not new_keys:
                     self._before_storing()
@@ -221,7 +221,7 @@ class Intake:
     def _has_same_shipment(self, order: OrderSubmission, placed: OrderPlaced) -> bool:
         """Compare the goods and shipping address. If the stored address was erased, compare the SKUs and total."""
         skus = {id_encoding.encode_id(line.sku) for line in order.lines}
-        if order.ship_to is None or skus != {line.sku for line in placed.ordered_lines()}:  # avoids key lookups
+        if order.ship_to is None or skus != {named_sku(line) for line in placed.ordered_lines()}:  # avoids key lookups
             return False
         hashed = self._hash_with_key_of(placed.person.owner, order)
         return hashed == placed.content_hash if hashed else order.total == placed.total.amount
@@ -237,12 +237,21 @@ class Intake:
     def _exists(self, order: OrderSubmission) -> bool:
         return bool(self._store.read({order_stream(id_encoding.encode_id(order.order_id)): NO_STREAM}))
 
-    def _event(self, order: OrderSubmission, now: datetime, key: CustomerKey | None, recipes: Recipes) -> OrderPlaced:
-        """Build the event. Its content hash covers the submitted lines, so no recipe affects a resubmission."""
+    def _definitions(self, batch: Sequence[OrderSubmission]) -> tuple[Recipes, Variations]:
+        skus = {id_encoding.encode_id(line.sku) for order in batch for line in order.lines}
+        return self._store.bundles.definitions(skus)
+
+    def _event(
+        self, order: OrderSubmission, now: datetime, key: CustomerKey | None, catalog: tuple[Recipes, Variations]
+    ) -> OrderPlaced:
+        """Build the event. Its content hash covers the submitted lines, so the catalog affects no resubmission."""
         step = self._amount_steps.get(order.currency, 1)
         placed = to_placed(order, now, key, self._policy.letters, step, zone=self._zone)
+        recipes, variations = catalog
+        if variations and self._actor.startswith("shop:"):  # `LineSkus` has chosen the SKUs of the lines
+            variations = without_skus(variations, {line.sku for line in placed.lines})
         try:
-            return with_bundles(placed, recipes) if recipes else placed
+            return with_bundles(placed, recipes, variations) if recipes or variations else placed
         except CommandRefused:
             if self._exists(order):
                 return placed

@@ -22,6 +22,7 @@ from orderwright.domain.process.shipping.text_changes import ask_packers, servic
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream
 from orderwright.domain.values import Units
+from orderwright.domain.variations import without_other_values
 
 
 @redact_repr("note")
@@ -116,7 +117,12 @@ def checked_texts(texts: Mapping[int, str] | None, field: str) -> dict[int, str]
 
 
 def texts_by_key(
-    placed: OrderPlaced, texts: Mapping[int, str], units: Collection[Units], *, field: str
+    placed: OrderPlaced,
+    texts: Mapping[int, str],
+    units: Collection[Units],
+    *,
+    field: str,
+    exchanged: Collection[int] = (),
 ) -> dict[int, str]:
     """Return the texts by their keys in `Person.line_texts`. Refuse to change a text of other `units` as well."""
     lines = placed.lines_by_number()
@@ -128,6 +134,11 @@ def texts_by_key(
         if lines[number].bundle in lines:
             raise CommandRefused(
                 f"line {number} is a component of a bundle; change the text of line {lines[number].bundle} instead",
+                field=field,
+            )
+        if number not in exchanged and without_other_values(text, lines[number].options) != text:
+            raise CommandRefused(
+                f"line {number} is the variation with {lines[number].options}; to send another one, swap its SKU",
                 field=field,
             )
         for other in sorted(shipping | texts.keys()):

@@ -39,6 +39,7 @@ from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, by_line, subtract_units
+from orderwright.domain.variations import keeps_product, named_sku, without_skus
 
 L = TypeVar("L", Swap, NewLine)
 
@@ -70,6 +71,7 @@ class EditOrder(OrderCommand):
     operation = "edit"
     records = (EditRequested,)
     reads_new_stock = True
+    resolves_variations = True
 
     swap: Sequence[Swap] = ()
     add: Sequence[NewLine] = ()
@@ -96,8 +98,9 @@ class EditOrder(OrderCommand):
 
     def new_skus(self, view: OrderView) -> set[str]:
         lines: list[Swap | NewLine] = [*self.swap, *self.add]
-        kept = {part.sku for recipe in self._kept_recipes(view).values() for part in recipe}
-        return kept | {encode_id(line.sku) for line in lines}
+        kept = self._kept_recipes(view)
+        components = {part.sku for recipe in kept.values() for part in recipe}
+        return components.union(kept, (encode_id(line.sku) for line in lines))
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         """Request the edit, with the amount that it costs and the goods that are out of stock now."""
@@ -208,9 +211,15 @@ class EditOrder(OrderCommand):
         """Return, by SKU, the order's recipe for each swap that changes only the price. Only a bundle's has parts."""
         placed = view.placed
         lines = placed.lines_by_number()
-        recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
+        recipes = {
+            bundle.line.number: tuple(
+                structs.replace(part, sku=named_sku(lines[number]))
+                for number, part in enumerate(bundle.components, bundle.first)
+            )
+            for bundle in placed.bundles
+        }
         swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
-        return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
+        return {line.sku: recipes.get(line.number, ()) for line, sku in swapped if keeps_product(line, sku)}
 
     def _request(
         self, view: OrderView, context: CommandContext, stocked: Container[str] = (), *, scales_tax: bool = True
@@ -221,10 +230,12 @@ class EditOrder(OrderCommand):
             swaps = [_with_scaled_tax(view, swap) for swap in swaps]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
         remove = dict(self.remove or ())
-        recipes = {**context.recipes, **self._kept_recipes(view)}
+        kept = self._kept_recipes(view)
+        recipes = {**context.recipes, **kept}
+        variations = without_skus(context.variations, kept)
         weights = _unit_weights(view, swaps, context)
         units, lines = editing.changed_lines(view.order, view.handed_over(), remove, swaps, add, stocked, weights)
-        lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0)
+        lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0, variations)
         payer = self._encrypted_payer(view, context)
         return EditRequested(
             number=len(view.order.edits) + 1,
@@ -335,7 +346,7 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 def _with_scaled_tax(view: OrderView, swap: Swap) -> Swap:
     """Give a new price for the same SKU the line's proportion of tax, including its part of the order's tax."""
     line = view.placed.lines_by_number().get(swap.line)
-    if line is None or line.sku != swap.sku or swap.amount is None or swap.tax:
+    if line is None or not keeps_product(line, swap.sku) or swap.amount is None or swap.tax:
         return swap
     units = component_units(view.placed.bundles, [(line.number, line.quantity)])
     before = Prices(view).of_units(by_line(units))
@@ -353,7 +364,9 @@ def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:
     pairs = zip(edit.ordered_lines(), stored.ordered_lines(), strict=True)
     for new, old in pairs:
         weight_g = old.weight_g if new.replaces else new.weight_g
-        if structs.replace(new, digital=old.digital, name=new.name or old.name, weight_g=weight_g) != old:
+        resolved = structs.replace(new, sku=old.sku, variation=old.variation, options=old.options, digital=old.digital)
+        is_same_line = structs.replace(resolved, name=new.name or old.name, weight_g=weight_g) == old
+        if named_sku(new) != named_sku(old) or not is_same_line:
             return False
     return True
 

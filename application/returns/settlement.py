@@ -32,6 +32,7 @@ from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.text import Text
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
+from orderwright.domain.variations import keeps_product, named_sku, without_other_values
 
 _OPTIONS = {
     Resolution.REFUND: ("fee", "shipping", "order_fees", "outside_gateway"),
@@ -46,6 +47,7 @@ class SettlingCommand(OrderCommand):
 
     _requires_resolution: ClassVar[bool] = True
     reads_new_stock = True
+    resolves_variations = True
 
     resolution: Resolution | None = None
     fee: int = 0
@@ -194,24 +196,34 @@ class SettlingCommand(OrderCommand):
     def _describes_replacement(self, replacement: OrderView, original: OrderView, context: CommandContext) -> bool:
         """Return whether the replacement was created with this request's SKUs, names, texts and address."""
         placed = replacement.placed
-        sent = {number: line.sku for number, line in placed.lines_by_number().items()}
+        sent = placed.lines_by_number()
         ordered = original.placed.lines_by_number()
-        expected = {number: line.sku for number, line in ordered.items() if number in sent} | self._encoded_skus()
+        expected = {number: named_sku(line) for number, line in ordered.items() if number in sent}
+        expected |= self._other_products(original)
+        has_same_skus = expected.items() <= {number: named_sku(line) for number, line in sent.items()}.items()
         first_person = person_at(replacement.order, address=0, texts=0)
         keys = context.key_store if self.address or self.texts else None
         person = keys.decrypt_person(first_person) if keys else None
         names = {number: line.name for number, line in placed.lines_by_number().items()}
-        has_same_lines = expected.items() <= sent.items() and (self.names or {}).items() <= names.items()
+        has_same_lines = has_same_skus and (self.names or {}).items() <= names.items()
         if person is None:
             return has_same_lines
         has_same_address = self.address in {None, person.ship_to}
-        return has_same_lines and has_same_address and has_line_texts(original.placed, person, self.texts or {})
+        texts = {
+            n: without_other_values(text, sent[n].options if n in sent else "")
+            for n, text in (self.texts or {}).items()
+        }
+        return has_same_lines and has_same_address and has_line_texts(original.placed, person, texts)
 
     def _replacement_id(self, view: OrderView, number: int) -> str:
         return encode_id(validate_id(self.replacement_id or f"{decode_id(view.order_id)}-R{number}", "replacement_id"))
 
     def _encoded_skus(self) -> dict[int, str]:
         return {line: encode_id(sku) for line, sku in (self.skus or {}).items()}
+
+    def _other_products(self, view: OrderView) -> dict[int, str]:
+        lines = view.placed.lines_by_number()
+        return {n: sku for n, sku in self._encoded_skus().items() if not (n in lines and keeps_product(lines[n], sku))}
 
     def _replacement(self, view: OrderView, number: int, context: CommandContext) -> Replacement:
         placed = view.placed
@@ -230,6 +242,7 @@ class SettlingCommand(OrderCommand):
             country=self.address.country if self.address else placed.country,
             skus=self._encoded_skus(),
             recipes=context.recipes,
+            variations=context.variations,
             names=context.names_for(view, exchanged | components),
             line_names=self.names or {},
         )
@@ -237,16 +250,22 @@ class SettlingCommand(OrderCommand):
     def _recipient(self, view: OrderView, number: int, context: CommandContext) -> Sealed:
         """Return the personal data of the replacement: the order's, with the requested address and texts."""
         placed = view.placed
-        if not self.texts:
+        skus = self._other_products(view)
+        options = {line: context.variations[sku].options for line, sku in skus.items() if sku in context.variations}
+        if not (self.texts or options):
             return (with_address(view, self.address, context) if self.address else None) or placed.person
         item = view.returns.require(number)
         units = item.settlement.units if item.settlement else units_of(view, item.to_settle())
-        texts = texts_by_key(placed, self.texts, units, field="texts")
+        texts = texts_by_key(placed, self.texts or {}, units, field="texts", exchanged=skus)
         key_of = text_lines(placed)
-        for line in self.texts:
+        for line in self.texts or ():
             if not units_with_texts(placed, units, [key_of[line]]):
                 raise CommandRefused(f"order line {line} is not among the units to replace", field="texts")
         person = with_line_texts(current_person(view, context, changing="texts"), texts)
+        without_old_options = {
+            n: without_other_values(text, options[n]) for n, text in person.line_texts if n in options
+        }
+        person = with_line_texts(person, without_old_options)
         return seal_person(msgspec.structs.replace(person, ship_to=self.address or person.ship_to), view, context)
 
 

@@ -200,7 +200,8 @@ class Product:
     `quantity` is None if the shop does not count its stock separately. `is_elsewhere` means that only other locations
     stock it. `weight_g` is 0 if it has no weight, and can be None unless the caller asked for weights.
     Without `is_sold`, new orders take the stock of its parent or its variations instead. `is_successor` means that
-    another product of the shop has had its `sku`. `raw` is for the adapter.
+    another product of the shop has had its `sku`. `options` describes a variation, such as `Size: M`.
+    `raw` is for the adapter.
     """
 
     id: str
@@ -209,6 +210,7 @@ class Product:
     name: str
     quantity: int | None
     parent_id: str = ""
+    options: str = ""
     is_sold: bool = True
     is_successor: bool = False
     is_elsewhere: bool = False

@@ -100,6 +100,9 @@ class ReceiveStock(stock_command.StockQuantityCommand):
     def idempotency_key(self, _key: str) -> str:
         return self.delivery
 
+    def applies_to_parent(self, own: stocks.Stock) -> bool:
+        return self.delivery not in own.incoming and not own.backordered
+
     def key_scope(self) -> str:
         return self.part
 
@@ -142,6 +145,9 @@ class AdjustStock(stock_command.StockQuantityCommand):
         if not self.reason.strip():
             raise CommandRefused("a reason is required for a stock adjustment", field="reason")
         object.__setattr__(self, "reason", parse_note(self.reason.strip(), "reason"))
+
+    def applies_to_parent(self, own: stocks.Stock) -> bool:
+        return not (own.backordered if self.quantity > 0 else own.is_tracked and own.on_hand)
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:

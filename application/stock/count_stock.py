@@ -97,6 +97,7 @@ class CountHistory:
         """Read the stock events since each count, and the parcels whose packed units a count may have missed."""
         self._context = context
         self._bundles = context.new_bundles(counts)
+        self._parents = context.parents(counts)
         store = context.store
         oldest = context.now - MAX_AGE
         times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
@@ -116,6 +117,8 @@ class CountHistory:
         count.refuse_bundle(self._bundles)
         context = self._context
         stream = count.stream()
+        if count.quantity > context.stock[stream].on_hand:  # a lower count removes what is left under a variation
+            count.refuse_variation(self._parents)
         at = self._counted_at(count)
         stock = context.stock[stream]
         recent = self._events(count)

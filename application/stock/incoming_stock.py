@@ -1,7 +1,7 @@
 """Commands for stock that has not arrived yet: expected deliveries and transfers between warehouses."""
 
 import datetime as dt
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
@@ -56,8 +56,11 @@ class ExpectStock(stock_command.StockQuantityCommand):
     def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         received = context.store.stock.received([(command.stream(), command.delivery) for command in commands])
         bundles = context.new_bundles(commands)
+        parents = context.parents(commands)
         for command in commands:
             command.refuse_bundle(bundles)
+            if command.delivery not in context.stock[command.stream()].incoming:
+                command.refuse_variation(parents)
         return [command._plan(received.get((command.stream(), command.delivery), 0), context) for command in commands]  # noqa: SLF001
 
     def _plan(self, received: int, context: stock_command.StockContext) -> stock_command.StockPlan:
@@ -115,15 +118,21 @@ class TransferStock(stock_command.StockQuantityCommand):
     def idempotency_key(self, _key: str) -> str:
         return self.delivery
 
+    def applies_to_parent(self, own: stocks.Stock) -> bool:
+        return not (own.is_tracked and own.on_hand)
+
     def stocked_warehouse(self) -> str:
         return self.destination
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         used = context.store.stock.received([(item.stream(item.destination), item.delivery) for item in commands])
+        rows = Counter((command.stream(), command.destination) for command in commands)
         plans = []
         for command in commands:
             target = command.stream(command.destination)
+            if rows[command.stream(), command.destination] > 1:
+                raise CommandRefused(f"give the total of all variations of {command.sku} in one row", field="sku")
             if (target, command.delivery) in used:
                 raise CommandRefused(
                     f"{command.delivery} was already used for {command.sku} at {command.destination}; give the "

@@ -24,6 +24,7 @@ from orderwright.domain.order import Fee, OrderPlaced, Service, SettledElsewhere
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
+from orderwright.domain.variations import Variations, as_parent
 
 _ADDRESS_SEPARATORS = re.compile(r"[\s,.]")
 _UNHASHED_FIELDS = {
@@ -142,11 +143,11 @@ def to_placed(
     )
 
 
-def with_bundles(placed: OrderPlaced, recipes: Recipes) -> OrderPlaced:
-    """Expand the lines that name a bundle. Raises `CommandRefused` if the order then exceeds the limits for lines."""
-    if sum([len(recipes.get(line.sku, ())) or 1 for line in placed.lines]) > MAX_LINES:
+def with_bundles(placed: OrderPlaced, recipes: Recipes, variations: Variations) -> OrderPlaced:
+    """Resolve bundles and variations. Raises `CommandRefused` if the order then exceeds the limits for lines."""
+    if sum([len(recipes.get(as_parent(line, variations).sku, ())) or 1 for line in placed.lines]) > MAX_LINES:
         raise CommandRefused(f"has more than {MAX_LINES:,} lines with the components of its bundles", field="lines")
-    lines, bundles = expand_lines(placed.lines, recipes, len(placed.lines) + 1)
+    lines, bundles = expand_lines(placed.lines, recipes, len(placed.lines) + 1, variations)
     for line in lines:
         if line.quantity > MAX_QUANTITY:
             raise CommandRefused(

@@ -18,6 +18,7 @@ from orderwright.domain.order.state import Order
 from orderwright.domain.public_model import PublicStruct
 from orderwright.domain.text import Text, are, plural
 from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
+from orderwright.domain.variations import keeps_product, named_sku
 
 E = TypeVar("E", OrderPlaced, EditRequested)
 
@@ -96,7 +97,7 @@ def changed_lines(  # noqa: PLR0913, PLR0917 - the parts of an edit, and the pro
         default_quantity = still_unshipped if still_unshipped > 0 else max(kept, 1)
         quantity = swap.quantity or default_quantity
         swapped = replace(_swapped(line, swap, kept, quantity), number=number, edit=edit_number)
-        if swap.sku != line.sku:
+        if not keeps_product(line, swap.sku):
             replaced_weight_g = swapped.weight_g
             swapped = _as_other_product(swapped, swap, placed, stocked)
             if unit_weights is not None and not (swapped.weight_g or swapped.digital):
@@ -147,7 +148,7 @@ def _require_editable_line(lines: Mapping[int, OrderLine], number: int) -> None:
 
 def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine:
     """Return the line that replaces the last `quantity` of the `kept` units. Their values move to it exactly."""
-    if swap.sku == line.sku and swap.amount is None:
+    if keeps_product(line, swap.sku) and swap.amount is None:
         raise CommandRefused(f"line {line.number} already has this SKU", field="swap")
 
     def part(total: int) -> int:  # the value of the kept units before the swap, less their value after it
@@ -155,7 +156,6 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine
 
     swapped = replace(
         line,
-        sku=swap.sku,
         name=swap.name or line.name,
         quantity=quantity,
         replaces=line.replaces or line.number,
@@ -172,7 +172,8 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine
 
 def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked: Container[str]) -> OrderLine:
     """Take the name, weight and `digital` of the order's latest line with the new SKU. Without one, the weight is 0."""
-    known = next((other for other in reversed(placed.ordered_lines()) if other.sku == swap.sku), None)
+    line = replace(line, sku=swap.sku, variation="", options="")
+    known = next((other for other in reversed(placed.ordered_lines()) if named_sku(other) == swap.sku), None)
     if known is None:
         return replace(line, name=swap.name, weight_g=0, digital=line.digital and swap.sku not in stocked)
     weight_g = known.weight_g * line.quantity // known.quantity
@@ -243,6 +244,13 @@ def origins(placed: OrderPlaced) -> dict[int, int]:
     lines = placed.lines_by_number()
     ordered = {number: lines.get(line.bundle, line) for number, line in lines.items()}
     return {number: line.replaces or line.number for number, line in ordered.items()}
+
+
+def versions_of_goods(placed: OrderPlaced) -> dict[int, tuple[int, str]]:
+    """Map each line number to its origin and options. Units of one SKU are interchangeable only if these are equal."""
+    lines = placed.lines_by_number()
+    origin = origins(placed)
+    return {n: (origin[n], lines.get(line.bundle, line).options + line.options) for n, line in lines.items()}
 
 
 def pair_by_sku(

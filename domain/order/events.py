@@ -18,6 +18,7 @@ from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money, OrderLine, Units
+from orderwright.domain.variations import with_options, without_other_values
 
 ContactField = Literal["email", "phone"]
 TextField = Literal["note", "gift_message"]
@@ -206,9 +207,15 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         return values
 
     def line_texts(self, person: Person | None) -> dict[int, str]:
-        """Return the personalization by line number, including that which swapped lines keep."""
+        """Return the personalization by line number, including that which swapped lines keep, and variations' options."""
         texts = dict(person.line_texts) if person else {}
-        return texts | {line.number: texts[line.replaces] for line in self.ordered_lines() if line.replaces in texts}
+        for line in self.lines_by_number().values():
+            if line.replaces in texts:
+                texts[line.number] = without_other_values(texts[line.replaces], line.options)
+        for line in self.lines_by_number().values():
+            if line.options:
+                texts[line.number] = with_options(texts.get(line.number, ""), line.options)
+        return texts
 
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""

@@ -1,4 +1,4 @@
-"""Stores the recipes of bundles in PostgreSQL."""
+"""Stores the recipes of bundles, and variations, in PostgreSQL."""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager
@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 
 from orderwright.application.ports.bundles import RecipeChange
-from orderwright.domain.bundles import Recipe, Recipes
+from orderwright.domain.bundles import Recipe, Recipes, stock_recipe
+from orderwright.domain.variations import Variation, Variations
 from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
 from orderwright.infrastructure.postgres.queries import load
@@ -23,10 +24,27 @@ class PostgresBundles:
         self._connection = connection
 
     def recipes(self, skus: Collection[str]) -> Recipes:
+        recipes, variations = self.definitions(skus)
+        return {sku: stock_recipe(recipes[sku], variations) for sku in skus if sku in recipes}
+
+    def definitions(self, skus: Collection[str]) -> tuple[Recipes, Variations]:
         if not skus:
-            return {}
+            return {}, {}
         with self._connection() as connection:
-            return _recipes(fetch_all(connection, _SQL["recipes"], {"skus": Texts(skus)}))
+            rows = fetch_all(connection, _SQL["definitions"], {"skus": Texts(skus)})
+        recipes = {}
+        variations = {}
+        for sku, components, parent_sku, name, options in rows:
+            if components:
+                recipes[sku] = _decode(components)
+            else:
+                variations[sku] = Variation(parent_sku=parent_sku, name=name, options=options)
+        return recipes, variations
+
+    def save_variations(self, shop: str, variations: Variations, others: Collection[str]) -> None:
+        arguments = {"shop": shop, "variations": msgspec.json.encode(variations).decode(), "others": list(others)}
+        with self._connection() as connection:
+            connection.execute(_SQL["save_variations"], arguments, prepare=False)
 
     def page(self, after: str = "", limit: int | None = None) -> Recipes:
         with self._connection() as connection:

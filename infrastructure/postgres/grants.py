@@ -75,6 +75,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "shop_orders": (_ALL, ""),
     "shop_stock": (_ALL, ""),
     "shop_deductions": (_ALL, ""),
+    "shop_variations": (_ALL, ""),
     "shop_products": (_ALL, ""),
     "outgoing_webhook_endpoints": (_ALL, ""),
     "outgoing_webhook_deliveries": (_ALL, ""),

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from orderwright.domain.custom_steps.events import POINTS, PlannedStep, Point, WithdrawalCause
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order import texts
-from orderwright.domain.order.editing import origins
+from orderwright.domain.order.editing import versions_of_goods
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.order.prices import kept_units
 from orderwright.domain.process.core.job_meanings import CustomStepJob, decode, encode, job_key
@@ -255,14 +255,14 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
     return current != at_start
 
 
-def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[int, str]]:
+def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[object, str]]:
     """Count the units by line and SKU.
 
     A new price moves the same goods to another line. A step of the order, such as an export, must learn of that. A
     parcel's step works on the goods, so it counts them by their submitted line.
     """
-    submitted = origins(placed) if task.parcel else {}
-    goods = Counter[tuple[int, str]]()
+    submitted = versions_of_goods(placed) if task.parcel else {}
+    goods = Counter[tuple[object, str]]()
     for item in units:
         goods[submitted.get(item.line, item.line), item.sku] += item.quantity
     return goods

@@ -196,7 +196,8 @@ def _change_parcel(
         free -= used
         gained += [replace(part, quantity=part.quantity * count) for part in parts if count]
     before, renumbered = editing.pair_by_sku(origins, cancelled, gained)
-    exchanged = [new for old, new in zip(before, renumbered, strict=True) if origins[old.line] != origins[new.line]]
+    goods = editing.versions_of_goods(placed)
+    exchanged = [new for old, new in zip(before, renumbered, strict=True) if goods[old.line] != goods[new.line]]
     return ParcelChange(
         number=fulfillment_number(assignment.fulfillment_id),
         warehouse=warehouse,

@@ -34,12 +34,13 @@ from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.returns.events import SentItem
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line
+from orderwright.domain.variations import Variations, as_parent, keeps_product
 
 
 class Replacement(Struct, frozen=True, kw_only=True):
     """The order to create. `view` is empty unless its ID is taken. `skus` has the SKUs to send instead, by line number.
 
-    `recipes` has the current recipes of those SKUs and of the order's own. `names` has the names of new SKUs, and
+    `recipes` and `variations` describe those SKUs and the order's own. `names` has the names of new SKUs, and
     `line_names` those that staff entered, by line number.
     """
 
@@ -48,6 +49,7 @@ class Replacement(Struct, frozen=True, kw_only=True):
     country: str
     skus: Mapping[int, str] = field(default_factory=dict)
     recipes: Recipes = field(default_factory=dict)
+    variations: Variations = field(default_factory=dict)
     names: Mapping[str, str] = field(default_factory=dict)
     line_names: Mapping[int, str] = field(default_factory=dict)
 
@@ -108,7 +110,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
 def exchanged_for(view: OrderView, new: Replacement, created: Changes) -> tuple[SentItem, ...]:
     """Return all that the `created` replacement contains, as the customer sees it, if it has another product."""
     ordered = view.placed.lines_by_number()
-    if all(ordered[number].sku == sku for number, sku in new.skus.items()):
+    if all(keeps_product(ordered[number], sku) for number, sku in new.skus.items()):
         return ()
     placed = after(new.view, created).placed
     lines = placed.lines_by_number()
@@ -165,7 +167,7 @@ def _lines(
     quantities = by_line(units)
     values = original.customs_values()
     lines = {
-        line.number: _free_line(line, quantities[line.number], new, values[line.number])
+        line.number: as_parent(_free_line(line, quantities[line.number], new, values[line.number]), new.variations)
         for line in original.lines
         if quantities[line.number]
     }
@@ -176,7 +178,7 @@ def _lines(
         sku = new.skus.get(bundle.line.number, bundle.line.sku)
         value = sum(values[n] for n in bundle.numbers())
         line = _free_line(bundle.line, bundle.whole_in(quantities), new, value)
-        if sku == bundle.line.sku:
+        if keeps_product(bundle.line, sku):
             parts = zip(bundle.components, bundle.numbers(), strict=True)
             recipe = tuple(replace(part, sku=lines[n].sku, name=lines[n].name) for part, n in parts)
             line = replace(line, discount=sum(lines[n].discount for n in bundle.numbers()))
@@ -193,7 +195,8 @@ def _lines(
             f"{decode_id(nested[0].sku)}; choose another SKU",
             field="skus",
         )
-    expanded, new_bundles = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first_free_number)
+    in_order = [lines[number] for number in sorted(lines)]
+    expanded, new_bundles = expand_lines(in_order, new.recipes, first_free_number, new.variations)
     return expanded, (*kept_bundles, *new_bundles)
 
 
@@ -205,10 +208,11 @@ def _has_only_whole(bundle: BundleLine, units: Sequence[Units]) -> bool:
 def _free_line(line: OrderLine, quantity: int, new: Replacement, value: int) -> OrderLine:
     """Discount the line in full, which preserves the value of the goods for customs declarations."""
     sku = new.skus.get(line.number, line.sku)
+    if not keeps_product(line, sku):
+        line = replace(line, sku=sku, name="", variation="", options="", weight_g=0)
     return replace(
         line,
-        sku=sku,
-        name=new.line_names.get(line.number, line.name if sku == line.sku else ""),
+        name=new.line_names.get(line.number, line.name),
         quantity=quantity,
         amount=0,
         tax=0,
@@ -216,5 +220,5 @@ def _free_line(line: OrderLine, quantity: int, new: Replacement, value: int) -> 
         line_id="",
         edit=0,
         discount=value * quantity // line.quantity,
-        weight_g=-(-line.weight_g * quantity // line.quantity) if sku == line.sku else 0,  # rounded up
+        weight_g=-(-line.weight_g * quantity // line.quantity),  # rounded up
     )

@@ -1,7 +1,24 @@
 -- The recipes of bundles. A change and its entry in the audit log are one statement.
 
--- name: recipes
-SELECT sku, components::text FROM bundles WHERE sku = ANY (%(skus)b::text[])
+-- name: definitions
+WITH recipes AS (
+    SELECT b.sku, b.components FROM bundles b
+    WHERE b.sku = ANY (%(skus)b::text[] || ARRAY(
+        SELECT v.parent_sku FROM shop_variations v WHERE v.sku = ANY (%(skus)b::text[]))))
+SELECT sku, components::text, NULL, NULL, NULL FROM recipes
+UNION ALL (
+    SELECT DISTINCT ON (v.sku) v.sku, NULL, v.parent_sku, v.name, v.options FROM shop_variations v
+    WHERE v.sku = ANY (%(skus)b::text[] || ARRAY(SELECT jsonb_array_elements(components) ->> 'sku' FROM recipes))
+      AND v.sku NOT IN (SELECT sku FROM recipes)
+    ORDER BY v.sku, v.shop)
+
+-- name: save_variations
+WITH removed AS (DELETE FROM shop_variations WHERE shop = %(shop)s AND sku = ANY (%(others)s::text[]))
+INSERT INTO shop_variations (sku, shop, parent_sku, name, options)
+SELECT key, %(shop)s::text, value ->> 'parent_sku', value ->> 'name', value ->> 'options'
+FROM jsonb_each(%(variations)s::jsonb)
+EXCEPT SELECT sku, shop, parent_sku, name, options FROM shop_variations WHERE shop = %(shop)s
+ON CONFLICT (sku, shop) DO UPDATE SET parent_sku = excluded.parent_sku, name = excluded.name, options = excluded.options
 
 -- name: page
 SELECT sku, components::text FROM bundles WHERE sku > %(after)s ORDER BY sku LIMIT %(limit)s

@@ -179,7 +179,8 @@ SELECT %(shop)s, d.key, d.value FROM jsonb_each(%(deductions)s) AS d
 ON CONFLICT (shop, shop_order_id) DO UPDATE SET units = excluded.units
 
 -- name: forget_stock
-WITH deductions AS (DELETE FROM shop_deductions WHERE shop = %(shop)s)
+WITH deductions AS (DELETE FROM shop_deductions WHERE shop = %(shop)s),
+variations AS (DELETE FROM shop_variations WHERE shop = %(shop)s)
 DELETE FROM shop_stock WHERE shop = %(shop)s
 
 -- name: notice_restore
@@ -200,5 +201,6 @@ FROM shops s CROSS JOIN LATERAL (
 ORDER BY s.name
 
 -- name: forget
-WITH products AS (DELETE FROM shop_products WHERE shop = %(shop)s)
+WITH products AS (DELETE FROM shop_products WHERE shop = %(shop)s),
+variations AS (DELETE FROM shop_variations WHERE shop = %(shop)s)
 DELETE FROM shops WHERE name = %(shop)s RETURNING name

@@ -184,7 +184,7 @@ class Catalog:
     def _variable_products(self, parents: dict[int, Resource], unit_g: float | None) -> Iterator[Product]:
         """Yield the variations, and with `follow_stock` also the parents that have stock."""
         sold = set()
-        for item in self._variations(parents, _FIELDS, status="publish"):
+        for item in self._variations(parents, f"{_FIELDS},attributes", status="publish"):
             parent_id = item.get("parent_id")
             if item.get("virtual") or not isinstance(parent_id, int) or parent_id not in parents:
                 continue
@@ -251,6 +251,7 @@ def _product(item: Resource, parent: Resource | None, unit_g: float | None) -> P
         name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
         quantity=_quantity(item),
         parent_id=str(parent["id"]) if parent else "",
+        options="; ".join(f"{label}: {value}" for label, value in sorted(_options(item)) if value) if parent else "",
         weight_g=None if unit_g is None else _grams(_weight(item) * unit_g),
         raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
     )

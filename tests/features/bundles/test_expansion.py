@@ -58,8 +58,8 @@ def test_an_order_without_bundles_stores_nothing_about_them(shop):
 
 
 def test_a_batch_looks_recipes_up_once(shop, monkeypatch):
-    calls, recipes = [], shop.store.bundles.recipes
-    monkeypatch.setattr(shop.store.bundles, "recipes", lambda skus: calls.append(skus) or recipes(skus))
+    calls, recipes = [], shop.store.bundles.definitions
+    monkeypatch.setattr(shop.store.bundles, "definitions", lambda skus: calls.append(skus) or recipes(skus))
     shop.intake.accept([submission(CUP, SET, order_id=f"o{number}") for number in range(3)])
     assert calls == [{"cup", "set"}]
 

@@ -1,0 +1,126 @@
+"""A variation's SKU means its parent's stock, also outside the shop's own orders."""
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.intake.outcomes import AlreadyKnown
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.process.shipping.corrections import correction_steps
+from orderwright.models import BundleComponent
+from tests.kit.orders import order_document
+from tests.kit.shop.connected import STAFF
+from tests.kit.shop.stock_history import follow, levels, on_hand
+
+pytestmark = pytest.mark.parametrize("platform", ["woocommerce"])
+
+
+@pytest.fixture
+def shop(connect):
+    shop = connect(settings=STAFF, follow_stock=True, publish_stock=True)
+    shop.fake.add_product("SHIRT", stock=18)
+    for sku in ("SHIRT-M", "SHIRT-L"):
+        shop.fake.add_variant(sku, stock=None)
+    follow(shop)
+    return shop
+
+
+def submit(shop, units, order_id="a1"):
+    lines = [{"sku": sku, "quantity": count, "amount": 1000 * count} for sku, count in units.items()]
+    result = shop.pipeline.client.submit(order_document(order_id, *lines))
+    shop.work()
+    return result
+
+
+def run(shop, command, **options):
+    result = shop.pipeline.client.execute(command, **options)
+    shop.work()
+    return result
+
+
+def view(shop, order_id="a1"):
+    return shop.runtime.handler().load_order(encode_id(order_id)).view
+
+
+def goods(shop, order_id="a1"):
+    placed = view(shop, order_id).placed
+    texts = placed.line_texts(shop.runtime.storage.key_store().decrypt_person(placed.person))
+    return [(decode_id(line.sku), texts.get(line.number)) for line in placed.lines]
+
+
+def offered(shop):
+    """Return the shirts that Orderwright and the shop offer."""
+    follow(shop)
+    return levels(shop, "SHIRT").available(), shop.fake.available("SHIRT")
+
+
+def test_a_submitted_order_takes_the_parents_stock_and_stays_a_duplicate(shop):
+    submit(shop, {"SHIRT-M": 2, "SHIRT-L": 1})
+    run(shop, c.ShipParcel("a1", parcel=1, tracking="T1"))
+    assert (goods(shop), offered(shop)) == ([("SHIRT", "Size: M"), ("SHIRT", "Size: L")], (15, 15))
+    assert (shop.pipeline.client.get_stock("SHIRT-M").available, shop.problems()) == (15, [])
+
+    shop.fake.type_stock("SHIRT-M", 5)
+    follow(shop)
+    assert isinstance(submit(shop, {"SHIRT-M": 2, "SHIRT-L": 1}), AlreadyKnown)
+    submit(shop, {"SHIRT-M": 1}, "a2")
+    assert goods(shop, "a2") == [("SHIRT-M", None)]
+
+
+def test_an_edit_swaps_some_packed_units_for_another_variation(shop):
+    order = shop.order({"SHIRT-M": 3})
+    shop.pack(order)
+    swap = Swap(line=1, sku="SHIRT-L", quantity=1)
+    edit = c.EditOrder(shop.id(order), swap=[swap])
+    assert [run(shop, edit, key="k").status for _ in range(2)] == ["applied", "duplicate"]
+    assert correction_steps(shop.view(order), 1)[-1:] == ["Put in 1 x SHIRT."]
+    assert (offered(shop), shop.problems()) == ((15, 15), [])
+    assert goods(shop, shop.id(order)) == [("SHIRT", "Size: M"), ("SHIRT", "Size: L")]
+
+
+def test_an_added_variation_keeps_its_options_after_a_new_price(shop):
+    submit(shop, {"CUP": 1})
+    run(shop, c.EditOrder("a1", add=[NewLine(sku="SHIRT-L", quantity=2, amount=900)], paid_by="Cash"))
+    run(shop, c.EditOrder("a1", swap=[Swap(line=2, sku="SHIRT", amount=800)]))
+    assert (goods(shop)[1:], offered(shop)) == ([("SHIRT", "Size: L")] * 2, (16, 16))
+    with pytest.raises(CommandRefused) as refusal:
+        run(shop, c.ChangeTexts("a1", lines={3: "Size: M"}))
+    assert refusal.value.field == "lines"
+
+
+def test_an_exchange_takes_the_parents_stock_and_has_the_new_option(shop):
+    order = shop.order({"SHIRT-M": 2})
+    shop.ship(order, tracking="T1")
+    shop.execute(c.CreateReturn, order, lines={1: 2})
+    exchange = c.ReceiveReturn(shop.id(order), number=1, restock=False, resolution="replace", skus={1: "SHIRT-L"})
+    assert [run(shop, exchange, key="k").status for _ in range(2)] == ["applied", "duplicate"]
+    assert (goods(shop, f"{shop.id(order)}-R1"), offered(shop)) == ([("SHIRT", "Size: L")], (14, 14))
+
+
+def test_a_bundle_of_two_variations_takes_both_from_the_parent(shop):
+    shop.pipeline.client.set_bundle("PAIR", [BundleComponent(sku=sku, quantity=1) for sku in ("SHIRT-M", "SHIRT-L")])
+    shop.fake.add_product("PAIR", stock=9)
+    follow(shop)
+    order = shop.order({"PAIR": 2})
+    shop.ship(order, tracking="T1")
+    assert goods(shop, shop.id(order)) == [("SHIRT", "Size: M"), ("SHIRT", "Size: L")]
+    assert (offered(shop), shop.fake.available("PAIR")) == ((14, 14), 7)
+
+
+def test_deliveries_and_adjustments_of_variations_change_the_parent_once(shop):
+    warehouse = shop.settings.warehouses[0].id
+    for _ in range(2):
+        run(shop, c.ReceiveDelivery("D1", [(warehouse, "SHIRT-M", 5), (warehouse, "SHIRT-L", 5)]))
+        run(shop, c.ReceiveStock(warehouse, "SHIRT", 5, delivery="D1"))
+        run(shop, c.AdjustStock(warehouse, "SHIRT-L", -1, reason="torn"), key="k")
+    assert (offered(shop), on_hand(shop, "SHIRT-M", "SHIRT-L")) == ((32, 32), [0, 0])
+
+
+def test_the_total_of_one_variation_does_not_overwrite_that_of_the_parent(shop):
+    warehouse = shop.settings.warehouses[0].id
+    for command in (c.CountStock(warehouse, "SHIRT-M", 4), c.ExpectStock(warehouse, "SHIRT-M", 4, delivery="D1")):
+        with pytest.raises(CommandRefused) as refusal:
+            run(shop, command)
+        assert refusal.value.field == "sku"
+    assert offered(shop) == (18, 18)
