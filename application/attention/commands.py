@@ -7,6 +7,7 @@ from orderwright.application.attention.sources import SOURCES
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import required_note
+from orderwright.application.payments.corrections import open_excess
 from orderwright.application.projections.dismissals import with_current_dismissals
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundSettled, SettleRefund
@@ -51,7 +52,10 @@ class DismissItem(OrderCommand):
                 return ()  # a repeated request, after the problem has ended
             candidates = [item for item in items if item.dismissible or item.key == self.item]
             item = _find(candidates, self.item, "dismissible item with the key")
-            raise CommandRefused(f"this problem cannot be dismissed. {item.action.removesuffix('.')}", field="item")
+            advice = item.action.removesuffix(".")
+            if item.debt == "outside" and open_excess(view, context.history):
+                advice += ". To keep the excess instead, use `orderwright payments keep-excess`"
+            raise CommandRefused(f"this problem cannot be dismissed. {advice}", field="item")
         note = context.encrypt(view, self.note)
         event = AttentionDismissed(item=self.item, by=context.actor, note=note, at=context.now)
         return ((process_stream(view.order_id), (event,)),)

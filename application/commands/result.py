@@ -180,6 +180,10 @@ class Effect(_Summary):
     incoming: tuple[IncomingChange, ...] = ()
     still_to_pay: Money | None = field(default=None, compare=False)
     """What the customer has to pay after a refund of money that has not arrived, or its withdrawal. It can be zero."""
+    reversed: Money | None = None
+    """A recorded payment that no longer counts as received."""
+    kept: Money | None = None
+    """An excess that the shop keeps instead of repaying it."""
 
     def __repr__(self) -> str:
         return _repr_without_defaults(self)
@@ -202,6 +206,8 @@ class Effect(_Summary):
             ("withdraw ", None if self.refunded else self.withdrawn, ""),
             ("approve a manual refund of ", self.owed, ""),
             ("charge ", self.surcharge, " to the new payment"),
+            ("reverse a recorded payment of ", self.reversed, ""),
+            ("keep an excess of ", self.kept, ""),
             ("leave ", self.still_to_pay, " to pay"),
         ]
         parts = [f"{units.quantity} {times} {units.sku}" for units in self.units[:SUMMARY_LINES]]

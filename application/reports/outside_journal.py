@@ -18,7 +18,13 @@ from orderwright.application.reports.sales_journal import SALES_EVENTS
 from orderwright.domain.fulfillment import Delivered, SentAnyway, StoodDown
 from orderwright.domain.order import LinesCancelled, OrderEdited, OrderPlaced, PaidElsewhere, SettledElsewhere
 from orderwright.domain.payment import ParcelSettled, RefundSettled
-from orderwright.domain.process import AwaitedPaymentReceived, MoneyOwedSettled, OrderView, extend
+from orderwright.domain.process import (
+    AwaitedPaymentReceived,
+    MoneyOwedSettled,
+    OrderView,
+    RecordedPaymentReversed,
+    extend,
+)
 from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.core.events import ShopChangeDetected
@@ -70,7 +76,7 @@ def entries(
             if isinstance(recorded.event, OUTSIDE_EVENTS):
                 cause = recorded
         if cause:
-            for entry in journal.add(view):
+            for entry in journal.add(view, cause.event):
                 yield cause, view, entry
 
 
@@ -89,6 +95,7 @@ class _Journal:
         self._original = original
         self._received = Counter[int]()
         self._returned = Counter[int]()
+        self._by_payment: dict[int, Counter[int]] = {}  # how each recorded payment was divided, by its number
         self._known_parts = 0
         self._arrived = 0
         self._outside_returned = 0
@@ -96,7 +103,7 @@ class _Journal:
         self._all_received = 0
         self._all_returned = 0
 
-    def add(self, view: OrderView) -> Iterator[Entry]:
+    def add(self, view: OrderView, cause: object) -> Iterator[Entry]:
         """Yield the entries for the change of the accounts since the last call."""
         outside = outside_account(view)
         if self._original:
@@ -105,7 +112,13 @@ class _Journal:
             received = Counter({_name(self._original, part): arrived - self._arrived for part in cash_parts})
         else:
             arrived = outside.received - _passed_on(view)
-            received = _by_name(view, self._receive(view, arrived - self._arrived))
+            if isinstance(cause, RecordedPaymentReversed) and self._arrived - arrived == cause.amount.amount:
+                shares = Counter({index: -share for index, share in self._by_payment[cause.number].items()})
+                self._received.update(shares)
+            else:
+                shares = self._receive(view, arrived - self._arrived)
+            self._by_payment.setdefault(len(view.process.receipts), shares)
+            received = _by_name(view, shares)
         self._arrived = arrived
         returned = _by_name(view, self._repay(view, outside.returned - self._outside_returned))
         self._outside_returned = outside.returned

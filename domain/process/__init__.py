@@ -14,11 +14,13 @@ from orderwright.domain.process.core.events import CommentAdded as CommentAdded
 from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
 from orderwright.domain.process.core.events import EarlierRefundsDecided as EarlierRefundsDecided
 from orderwright.domain.process.core.events import EmailResendRequested as EmailResendRequested
+from orderwright.domain.process.core.events import ExcessKept as ExcessKept
 from orderwright.domain.process.core.events import LabelRateRefused as LabelRateRefused
 from orderwright.domain.process.core.events import MoneyOwedSettled as MoneyOwedSettled
 from orderwright.domain.process.core.events import OutsideRefundApproved as OutsideRefundApproved
 from orderwright.domain.process.core.events import OutsideRefundWithdrawn as OutsideRefundWithdrawn
 from orderwright.domain.process.core.events import ProcessEvent as ProcessEvent
+from orderwright.domain.process.core.events import RecordedPaymentReversed as RecordedPaymentReversed
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
 from orderwright.domain.process.core.events import ReplacementUnpaid as ReplacementUnpaid
 from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived

@@ -1,4 +1,4 @@
-"""`orderwright payments`: commands that issue and manage refunds."""
+"""`orderwright payments`: commands that manage refunds and correct recorded payments."""
 
 import shlex
 from typing import Annotated
@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
 
-app = group("payments", "Refund customers and sync payments with the payment gateway.")
+app = group("payments", "Refund customers, correct recorded payments and sync with the gateway.")
 
 
 @command(app, "refund", options=WRITE_OPTIONS, example="payments refund WEB-1001 --amount 20.00 --key ticket-17")
@@ -121,6 +121,41 @@ def refund_failed(
     from orderwright.application.payments.refund_commands import RecordRefundBounced
 
     return execute(cli, RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code")))
+
+
+@command(app, "reverse", options=WRITE_OPTIONS)
+def reverse(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    number: Annotated[
+        int | None, typer.Option(help="the payment's number; if the order has several, omit it to list them", min=1)
+    ] = None,
+    note: Note = "",
+) -> int:
+    """Reverse a payment that was recorded by mistake, as on the wrong invoice. This moves no money."""
+    from orderwright.application.payments.corrections import ReversePayment
+
+    return execute(cli, ReversePayment(checked_id(order_id), number=number, note=parse_note(note)))
+
+
+@command(app, "keep-excess", options=WRITE_OPTIONS, example="payments keep-excess INVOICE-1 --amount 0.20")
+def keep_excess(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    amount: Annotated[str, typer.Option(help="the whole excess, as a decimal (0.20) or in minor currency units (20)")],
+    note: Note = "",
+) -> int:
+    """Keep what a customer paid beyond the open amount, so that it is no longer listed as money owed."""
+    from orderwright.application.payments.corrections import KeepExcess
+
+    encoded = parse_id(order_id, "ORDER")
+    with cli.runtime() as runtime:
+        currency = runtime.handler(dry_run=cli.dry_run).currency(encoded)
+        request = KeepExcess(order_id, amount=parse_amount(cli, amount, currency), note=parse_note(note))
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)
 
 
 @command(app, "sync", options=WRITE_OPTIONS)

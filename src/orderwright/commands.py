@@ -28,6 +28,8 @@ from orderwright.application.orders.flag_shop_change import FlagShopChange as Fl
 from orderwright.application.payments.commands import ChangePaymentToken as ChangePaymentToken
 from orderwright.application.payments.commands import Collection as Collection
 from orderwright.application.payments.commands import CollectPayment as CollectPayment
+from orderwright.application.payments.corrections import KeepExcess as KeepExcess
+from orderwright.application.payments.corrections import ReversePayment as ReversePayment
 from orderwright.application.payments.refund_commands import DecideRefund as DecideRefund
 from orderwright.application.payments.refund_commands import RecordRefundBounced as RecordRefundBounced
 from orderwright.application.payments.refund_commands import RefundOrder as RefundOrder

@@ -5,6 +5,8 @@
 | The order is placed | `value` + the total less `settled` | `price` + `settled`; `received` + its plain parts |
 | A capture, by a worker, a checkout or staff | `received` + | |
 | Staff record an awaited payment, or an excess | | `received` + |
+| Staff reverse that payment | | `received` - |
+| Staff keep an excess | | `in_hand` - |
 | A cash on delivery parcel arrives | | `received` + its cash |
 | Such a parcel is lost or refused | | `price` - its cash, less earlier refunds of its goods |
 | Staff reship such a parcel | | `price` + and `received` + its cash, which the replacement order awaits |
@@ -25,7 +27,7 @@ Amounts are in minor units. Orderwright moves only the gateway's money; staff or
     both     held    = received - returned - unsent; `transferred` lowers the gateway's, and raises the other
     gateway  excess  = held + reductions - value, but at most `held`
              due     = the part of `value` that is still to be captured; `excess` leaves it out
-    outside  in_hand = received + transferred - returned
+    outside  in_hand = received + transferred - returned, less any excess that staff have kept
              kept    = in_hand + unexplained
              unsent  = kept - price, but at most `in_hand`, less the cash that a replacement may still collect
              awaited = price - kept, but at most what is promised
@@ -282,7 +284,7 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     price = max(0, full_price - payments.on_delivery)
     payments = payments.at_price(price)
 
-    in_hand = payments.received + transferred - payments.returned
+    in_hand = payments.received + transferred - payments.returned - view.process.kept_excess
     kept = in_hand + payments.unexplained
     overdrawn = min(transferred, max(0, -gateway_account(view).held)) if transferred else 0
     unsent = max(0, min(kept - price, in_hand - payments.reshipped - overdrawn))
@@ -348,7 +350,8 @@ def _payments_elsewhere(view: OrderView, outside: OutsideAccount) -> Iterator[Se
     """Yield what is received or awaited of each part of `settled`, and the parcels that were paid in another way."""
     placed = view.placed
     awaited = 0 if outside.due else outside.awaited
-    unnamed = 0 if payer.promised(placed) else outside.overpaid  # otherwise it adds to the first promised part
+    excess = outside.overpaid + view.process.kept_excess
+    unnamed = 0 if payer.promised(placed) else excess  # otherwise it adds to the first promised part
     lapsed = placed.settled_elsewhere() + unnamed - outside.received - awaited
     for part in payer.promised_first(placed) if lapsed or awaited else placed.settled:
         amount = max(0, part.amount - lapsed)

@@ -77,7 +77,7 @@ def outside_payments(view: OrderView) -> OutsidePayments:
 
     receipts = view.process.receipts
     recorded = sum(receipt.amount.amount for receipt in receipts)
-    for_invoice = recorded - sum(receipt.instead_of_cash for receipt in receipts)
+    for_invoice = recorded - view.process.kept_excess - sum(receipt.instead_of_cash for receipt in receipts)
     invoice = 0 if _was_treated_as_paid(view) else promised(placed) - placed.cash_on_delivery
     in_advance = placed.settled_elsewhere() - placed.cash_on_delivery - invoice
     return OutsidePayments(

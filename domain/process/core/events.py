@@ -391,6 +391,37 @@ class AwaitedPaymentReceived(TimelineEvent, frozen=True, kw_only=True, omit_defa
         return Text("awaited payment of ", self.amount, " received")
 
 
+class RecordedPaymentReversed(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """Staff reversed a payment that they had recorded by mistake. `number` counts `AwaitedPaymentReceived` from 1.
+
+    `kept` is the part of `amount` that staff had kept as an excess. `uncollected` is the cash on delivery that the
+    payment had replaced, and that the customer must now pay like an invoice. Both are in minor units.
+    """
+
+    number: int
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+    kept: int = 0
+    uncollected: int = 0
+
+    def _summary(self) -> str:
+        return Text(f"recorded payment {self.number} of ", self.amount, " reversed")
+
+
+class ExcessKept(TimelineEvent, frozen=True, kw_only=True):
+    """Staff kept what the customer had paid beyond the open amount. It is no longer owed, and pays for no goods."""
+
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text("excess of ", self.amount, " kept")
+
+
 class ReplacementUnpaid(TimelineEvent, frozen=True, kw_only=True):
     """The replacement `order_id` did not collect `amount` of this order's cash on delivery.
 
@@ -452,6 +483,8 @@ ProcessEvent = (
     | EarlierRefundsDecided
     | MoneyOwedSettled
     | AwaitedPaymentReceived
+    | RecordedPaymentReversed
+    | ExcessKept
     | ReplacementUnpaid
     | ShopChangeDetected
     | RecoveryRequested

@@ -73,7 +73,8 @@ class Process(Struct, frozen=True, kw_only=True):
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     settled_by_connector: int = 0  # the part of `settled` that a connected shop has refunded or will never collect
     repayments: tuple[process_events.MoneyOwedSettled, ...] = ()  # the events that `settled` adds up
-    receipts: tuple[process_events.AwaitedPaymentReceived, ...] = ()
+    receipts: tuple[process_events.AwaitedPaymentReceived, ...] = ()  # a reversed one stays, with an amount of 0
+    kept_excess: int = 0  # the minor units of `receipts` that pay for no goods and are not owed
     unpaid_replacements: Mapping[str, int] = field(default_factory=dict)  # the cash that each did not collect
     delay_email: process_events.DelayEmailPrepared | None = None
     amount_notices: tuple[process_events.AmountNoticePrepared, ...] = ()
@@ -245,6 +246,10 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             return _apply_settlement(process, event)
         case process_events.AwaitedPaymentReceived():
             return replace(process, receipts=(*process.receipts, event))
+        case process_events.RecordedPaymentReversed():
+            return _apply_reversal(process, event)
+        case process_events.ExcessKept():
+            return replace(process, kept_excess=process.kept_excess + event.amount.amount)
         case process_events.ReplacementUnpaid():
             unpaid = {**process.unpaid_replacements, event.order_id: event.amount.amount}
             return replace(process, unpaid_replacements=unpaid)
@@ -280,6 +285,15 @@ def _apply_settlement(process: Process, event: process_events.MoneyOwedSettled) 
         process = replace(process, settled_by_connector=process.settled_by_connector + event.amount.amount)
     total = process.settled.get(event.debt, 0) + event.amount.amount
     return replace(process, settled={**process.settled, event.debt: total}, repayments=(*process.repayments, event))
+
+
+def _apply_reversal(process: Process, event: process_events.RecordedPaymentReversed) -> Process:
+    receipts = list(process.receipts)
+    receipt = receipts[event.number - 1]
+    receipts[event.number - 1] = replace(
+        receipt, amount=receipt.amount - event.amount, instead_of_cash=event.uncollected
+    )
+    return replace(process, receipts=tuple(receipts), kept_excess=process.kept_excess - event.kept)
 
 
 def _apply_recovery_check(process: Process, event: process_events.RecoveryChecked) -> Process:

@@ -230,8 +230,10 @@ def needs_transfer_hold(view: OrderView) -> bool:
 
 def hold_for_transfer(view: OrderView, context: Context) -> Changes:
     """Place the hold of a declined payment, with the same deadline, if the order must wait for its payment."""
-    if not needs_transfer_hold(view):
-        return ()
+    return place_transfer_hold(view, context) if needs_transfer_hold(view) else ()
+
+
+def place_transfer_hold(view: OrderView, context: Context) -> Changes:
     until = context.now + context.policy.payment_answer
     hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note="", by="payment", at=context.now, until=until)
     return on_order(view, hold)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from orderwright.application.orders.order_detail import OrderDetail
+from orderwright.application.payments.corrections import reversible_payments
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
@@ -57,7 +58,9 @@ class OrderActions(NamedTuple):
     is_uncharged: bool  # staff cancel units instead of refunding them
 
 
-def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_step: bool) -> OrderActions:
+def order_actions(
+    order: OrderDetail, problems: Sequence[Item], *, has_failed_step: bool, has_excess: bool = False
+) -> OrderActions:
     """Return the actions that can change the order now. The problems that the page lists have their own buttons."""
     view = order.view
     target = {"order_id": order.summary.order_id}
@@ -77,6 +80,8 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
         (Button("address_form", "Change address", target), is_unshipped),
         (Button("hold_form", "Hold", target), is_unshipped),
         (Button("record_payment_form", "Record overpayment", target), accepts_only_excess),
+        (Button("keep_excess_form", "Keep the excess", target), has_excess),
+        (Button("reverse_payment_form", "Reverse a payment", target), bool(reversible_payments(view))),
         (Button("withdraw_refund_form", "Withdraw a refund", target), bool(withdrawable_numbers(view))),
         (Button("cancel_form", "Cancel order or items", target), is_unshipped),
     )

@@ -30,6 +30,7 @@ from orderwright.application.commands.result import (
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import AwaitedPaymentReceived
 from orderwright.domain.redaction import redact_repr, unredacted
 from orderwright.domain.text import Text, join, upper_first
 from orderwright.domain.values import Units
@@ -113,13 +114,14 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
         if not result.applied:
             return _report(context, command, result, success, action)
         named = _with_names(context, command, result.effect, names)
+        is_recorded_payment = AwaitedPaymentReceived.__name__ in result.events  # staff can reverse it
         return Preview(
             summary=describe(named, action),
             effect=result.effect,
             details=[*_details(named), *details],
             sections=list(explain(named)) if explain else (),
             warning=_sentences(warning, _notice(result)),
-            is_final=is_final or _is_irreversible(result.effect),
+            is_final=is_final or (_is_irreversible(result.effect) and not is_recorded_payment),
             apply=lambda: run_command(context, command, success, action, result.effect),
         )
 

@@ -57,7 +57,9 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
             f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
         )
     names = product_names(context, [item.problem, item.action], order_id)
-    return Page(f"forms/{name}.html", {"item": item, "order_id": order_id, "product_names": names})
+    has_excess = item.debt == "outside" and context.open_excess(context.order_view(order_id)) > 0
+    data = {"item": item, "order_id": order_id, "product_names": names, "has_excess": has_excess}
+    return Page(f"forms/{name}.html", data)
 
 
 def dismiss(context: RequestContext, order_id: str) -> ViewResult:

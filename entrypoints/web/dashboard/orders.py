@@ -115,7 +115,11 @@ def show(context: RequestContext, order_id: str) -> Page:
         "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
         "problems": problems,
-        "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
+        "actions": None
+        if as_of
+        else order_actions(
+            order, problems, has_failed_step=bool(dead_letters), has_excess=context.open_excess(view) > 0
+        ),
         "failed_steps": failed_steps(view),
         "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
         "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),

@@ -123,7 +123,6 @@ def _preview(context: RequestContext, order_ids: Sequence[str]) -> Preview | Red
         effect=[(payment.command.order_id, payment.key, payment.effect) for payment in payments],
         details=[payment.description for payment in payments],
         warning=join(" ", skipped),
-        is_final=True,
         apply=lambda: _apply(context, payments, order_ids),
     )
 

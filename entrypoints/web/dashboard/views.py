@@ -13,6 +13,7 @@ from werkzeug import Request, Response
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
 from orderwright.application.orders.order_detail import OrderDetail
+from orderwright.application.payments.corrections import open_excess
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView
@@ -96,6 +97,12 @@ class RequestContext:
         if revealed:
             self.log_access(f"order {order.summary.order_id}")
         return order
+
+    def open_excess(self, view: OrderView) -> int:
+        """Return the excess that staff can keep. Only an order with a recorded payment needs a query."""
+        return (
+            open_excess(view, self.runtime.handler().store.read_orders([view.order_id])) if view.process.receipts else 0
+        )
 
     def order_view(self, order_id: str) -> OrderView:
         """Load only the state of an order, as a command sees it."""

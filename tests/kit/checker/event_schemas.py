@@ -402,6 +402,14 @@ SHAPES |= {
         "unrecorded?": ["nonblank"],
         "shipped?": ["count"],
     },
+    "RecordedPaymentReversed": {
+        "number": "count",
+        "amount": MONEY,
+        "kept?": "count",
+        "uncollected?": "count",
+        **_DECIDED_2,
+    },
+    "ExcessKept": {"amount": MONEY, **_DECIDED_2},
     "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
     "OutsideRefundWithdrawn": {"number": "count", "amount": MONEY, **_DECIDED_2},
     "EarlierRefundsDecided": {

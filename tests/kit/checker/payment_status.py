@@ -45,14 +45,26 @@ def _paid(model: OrderModel, events: list[Event]) -> int:
     return paid + _overpaid(model, events)
 
 
+def _kept(events: list[Event]) -> int:
+    cancelled: int = sum(row.get("kept", 0) for row in _own(events, "RecordedPaymentReversed"))
+    return _total(_own(events, "ExcessKept")) - cancelled
+
+
+def _paid_for_invoice(events: list[Event]) -> int:
+    """Return the recorded payments that are not reversed, not kept as an excess, and replace no cash on delivery."""
+    reversals = {row["number"]: row.get("uncollected", 0) for row in _own(events, "RecordedPaymentReversed")}
+    receipts = [row for n, row in enumerate(_own(events, "AwaitedPaymentReceived"), start=1) if n not in reversals]
+    cash: int = sum(row.get("instead_of_cash", 0) for row in receipts) + sum(reversals.values())
+    return _total(receipts) - cash - _kept(events)
+
+
 def _overpaid(model: OrderModel, events: list[Event]) -> int:
     """Return what staff have recorded beyond the invoice and the cash on delivery."""
-    receipts = _own(events, "AwaitedPaymentReceived")
     cash = model.placed.get("cash_on_delivery", 0)
     parts = model.placed.get("settled", [])
     promised = [part for part in parts if part.get("paid_later") or (not cash and part["by"].endswith(" at import)"))]
     invoice = max(0, sum(part["amount"] for part in promised) - cash)
-    return int(max(0, _total(receipts) - sum(row.get("instead_of_cash", 0) for row in receipts) - invoice))
+    return int(max(0, _paid_for_invoice(events) - invoice)) + _kept(events)
 
 
 def _not_invoiced(model: OrderModel, events: list[Event]) -> int:
@@ -61,7 +73,7 @@ def _not_invoiced(model: OrderModel, events: list[Event]) -> int:
     promised = [part for part in parts if part.get("paid_later") or part["by"].endswith(" (unpaid at import)")]
     if not promised or model.placed.get("cash_on_delivery"):
         return 0
-    unpaid = sum(part["amount"] for part in promised) - _total(_own(events, "AwaitedPaymentReceived"))
+    unpaid = sum(part["amount"] for part in promised) - _paid_for_invoice(events)
     unused = max(0, sum(part["amount"] for part in parts) - model.gross_price(model.ordered - model.cancelled))
     granted = _total(_own(events, "OutsideRefundApproved")) - _total(_own(events, "OutsideRefundWithdrawn"))
     repaid = _total([row for row in _own(events, "MoneyOwedSettled") if row["debt"] == "outside"])

@@ -48,6 +48,7 @@ def _excess_repayments(model: OrderModel, events: list[Event]) -> list[str]:
     promised = max(cash, sum(part["amount"] for part in parts if part.get("paid_later")))
     received = sum(part["amount"] for part in parts) - promised + paid_for_gateway_share(model, events)
     received += sum(event.data["amount"]["amount"] for event in events if event.type == "AwaitedPaymentReceived")
+    received -= sum(event.data["amount"]["amount"] for event in events if event.type == "RecordedPaymentReversed")
     if any(event.type in {"HandedOver", "SentAnyway"} for event in events):
         received += cash
     returned = repaid + sum(share.amount for share in model.refunds.values() if share.state == "refunded")

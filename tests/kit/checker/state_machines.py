@@ -568,6 +568,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "BankDetailsRecorded",
             "CommentAdded",
             "AwaitedPaymentReceived",
+            "RecordedPaymentReversed",
+            "ExcessKept",
             "ReplacementUnpaid",
             "AmountNoticePrepared",
             "EmailResendRequested",

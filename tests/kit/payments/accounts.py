@@ -15,6 +15,7 @@ Each assertion message starts with the name of the property:
 - email: no email announces a refund before money has gone back.
 - notice: while an invoice is open, the latest email states its amount.
 - movements: for each order and means of payment, the movements report has the money that really moved.
+- reversal: a recorded payment can be reversed, unless money was repaid because of it.
 - amount: in the end, the customer has paid exactly the price.
 """
 
@@ -99,6 +100,10 @@ class Account:
         self.passed_on = 0  # the cash of all parcels that staff have reshipped
         self.unrecorded = 0  # a payment of the invoice that staff have not recorded, and that is not in `received`
         self.has_recorded_payment = False
+        self.recorded = []  # the amount of each recorded payment, or 0 once it is reversed, and `repaid` at that time
+        self.reversed = 0
+        self.excess = 0  # the money owed that recorded payments have caused
+        self.kept = 0
         self.granted_before_payment = 0  # the refunds that wait for cash which the carrier still collects
 
     # --- the customer ---
@@ -314,6 +319,28 @@ class Account:
                 parcel.claimed = value if parcel.state == "lost" else 0
                 parcel.state = "resolved"
 
+    def reverse(self, which="first"):
+        """Find that a recorded payment belongs to another order."""
+        numbers = [number for number, (amount, _) in enumerate(self.recorded, start=1) if amount]
+        for number in _select(numbers, which):
+            amount, repaid = self.recorded[number - 1]
+            kept = min(self.kept, max(0, amount - self.excess))
+            was_repaid = self.repaid > repaid and amount - kept > self._listed()
+            result = self._do(c.ReversePayment(ORDER, number=number), may_fail=was_repaid)
+            assert not (result and was_repaid), f"reversal: {self.repaid - repaid} was repaid from payment {number}"
+            if result:
+                self.recorded[number - 1] = (0, repaid)
+                self.receipts[ORDER, self._recorded_means()] -= amount
+                self.reversed += amount
+                self.excess = max(0, self.excess - amount)
+                self.kept -= kept
+
+    def keep(self):
+        if self.excess:
+            self._do(c.KeepExcess(ORDER, amount=self.excess))
+            self.kept += self.excess
+            self.excess = 0
+
     def repay(self):
         if self._reshipped_cash():
             return
@@ -334,7 +361,7 @@ class Account:
 
     def held(self):
         captured = sum(amount for _, amount in self.gateway.captures(ORDER))
-        return captured - self.gateway.refunded(ORDER) + self.received - self.repaid
+        return captured - self.gateway.refunded(ORDER) + self.received - self.repaid - self.kept
 
     def _value(self, units):
         return sum(PRICES[self.skus[line]] * quantity for line, quantity in units.items())
@@ -362,6 +389,7 @@ class Account:
         name, *arguments = (int(word) if word.isdecimal() else word for word in action.split())
         getattr(self, name)(*arguments)
         if self.shop.store.head() != head:
+            self.excess = min(self.excess, self._listed())
             self._answer_about_the_invoice()
             self._confirm_reshipped_cash()
             self._check()
@@ -388,7 +416,9 @@ class Account:
 
     def _check_summary(self):
         row = fold_order(sorted(self.shop.store.read_orders([ORDER]), key=lambda recorded: recorded.position))
-        assert row.paid - row.returned == self.held(), f"balance: {row.paid} paid and {row.returned} returned"
+        assert row.paid - row.returned == self.held() + self.kept, (
+            f"balance: {row.paid} paid and {row.returned} returned"
+        )
         events = [event for event in self.shop.evidence().orders[ORDER] if event.category != "stock"]
         expected = payment_columns(fold(ORDER, events), events)
         actual = {name: getattr(row, name) for name in expected}
@@ -423,10 +453,12 @@ class Account:
 
     def _check_movements(self):
         received, returned = Counter(), Counter()
+        reversals = 0
         for order_id, means, came, went in movements(self.shop.store, "order_id payment_method received returned"):
-            assert min(came, went) == 0, f"movements: {means} has a reversal, which no statement shows"
+            reversals -= min(came, went)
             received[order_id, means] += came
             returned[order_id, means] += went
+        assert reversals == self.reversed, f"movements: {reversals} is reversed, not {self.reversed}"
         state = f"movements: {dict(received)} received and {dict(returned)} returned"
         money = balance(self.shop.view(ORDER))
         captured = sum(amount for _, amount in self.gateway.captures(ORDER))
@@ -445,7 +477,7 @@ class Account:
             in_balance[means] += 0 if part.paid_later else part.amount
         assert by_means == in_balance, f"{state}, but the balance has {dict(in_balance)}"
         for (_, means), amount in returned.items():
-            is_in_doubt = means == "unspecified" and (self.has_store_credit or len(+self.receipts) > 1)
+            is_in_doubt = means == "unspecified" and (self.has_store_credit or len(+self.receipts) > 1 or self.reversed)
             assert is_in_doubt or amount <= by_means[means], state
 
     def _answer_about_the_invoice(self):
@@ -460,10 +492,15 @@ class Account:
             if key.startswith("reshipped-") and key in self.shop.items() and not self._reshipped_cash():
                 self._do(c.DismissItem(ORDER, item=key, note="delivered"))
 
-    def _record_payment(self, amount, **fields):
-        self._do(c.CollectPayment(ORDER, how="elsewhere", amount=amount, **fields))
+    def _recorded_means(self):
         other_means = "Cash on delivery" if "cash" in self.options else "unspecified"
-        self.receipts[ORDER, "Invoice" if self._has_invoice() else other_means] += amount
+        return "Invoice" if self._has_invoice() else other_means
+
+    def _record_payment(self, amount, **fields):
+        self.excess += max(0, amount - self._still_to_pay()) if self._has_invoice() else amount
+        self._do(c.CollectPayment(ORDER, how="elsewhere", amount=amount, **fields))
+        self.receipts[ORDER, self._recorded_means()] += amount
+        self.recorded.append((amount, self.repaid))
         self.unrecorded = 0
         self.has_recorded_payment = True
 

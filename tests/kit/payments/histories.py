@@ -196,7 +196,17 @@ def generate_account(seed):
         reactions = ACCOUNT_REFUNDS if actions[-1] == "deliver" else ACCOUNT_CLAIMS
         for _ in range(rng.randrange(4)):
             actions += pick(ACCOUNT_MONEY, rng.randrange(2)) + pick(reactions)
-    return _format(options, _with_wait(actions, rng))
+    return _format(options, _with_corrections(_with_wait(actions, rng), rng))
+
+
+def _with_corrections(actions, rng):
+    """Insert payments that staff later reverse, or whose excess they keep."""
+    actions = list(actions)
+    for _ in range(rng.randrange(4)):
+        index = rng.randint(0, len(actions))
+        actions.insert(rng.randint(index, len(actions)), rng.choice(["reverse", "reverse last", "keep"]))
+        actions.insert(index, rng.choice(["pay", "pay 1000", "overpay 20", "overpay 4999"]))
+    return actions
 
 
 def _with_wait(actions, rng):

@@ -37,6 +37,7 @@ MOVED = structs.replace(ADDRESS, street="2 Test Street")
 CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
 LID = c.NewLine(sku="lid", quantity=1, amount=700)
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
+OVERPAY = c.CollectPayment("o1", how="elsewhere", amount=20, excess=20)
 PRIVATE_TEXT = "the key is under the doormat"
 EXPORT = CustomStep("export", before="dispatch", run=lambda _order, _key: StepResult.done())
 INTERNAL = {
@@ -223,6 +224,8 @@ ROWS = [
         REFUND,
         {"amount": 600, "lines": {1: 1}, "shipping": True, "earlier_refunds": "deduct", "outside_gateway": True},
     ),
+    Row(then(paid_by_gift_card, OVERPAY, OVERPAY), c.ReversePayment("o1", number=1), {"number": 2}),
+    Row(then(paid_by_gift_card, OVERPAY), c.KeepExcess("o1", amount=20), {"amount": 10}),
     Row(
         waiting_refund,
         c.DecideRefund("o1", item="refund-1", earlier_refunds="deduct"),

@@ -40,7 +40,7 @@ GROUPS = {
         *("add", "list", "update", "remove", "enable", "disable"),
         *("test", "deliveries", "resend", "rotate-secret"),
     },
-    "payments": {"refund", "withdraw", "decide", "refund-failed", "sync"},
+    "payments": {"refund", "withdraw", "decide", "refund-failed", "reverse", "keep-excess", "sync"},
     "returns": {
         *("list", "create", "approve", "reject", "cancel", "receive", "settle", "resolve-cancelled"),
         *("label", "buy-label"),

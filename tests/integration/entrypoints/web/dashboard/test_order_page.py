@@ -306,6 +306,25 @@ def test_the_page_of_an_order_with_paid_duties_offers_to_ship_with_another_label
     assert "On hold" not in text(staff.html())
 
 
+def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli(staff, monkeypatch):
+    staff.order("o1", CUP, settled=[{"by": "Invoice", "amount": 2499, "paid_later": True}])
+    staff.browser.submit("/order/o1", "/record-payment/", amount_major="25", excess="0.01")
+    assert "/keep-excess/o1" in staff.browser.page("/settle/o1?item=outside-1").text
+    staff.browser.submit("/order/o1", "/keep-excess/")
+    assert "kept an excess of €0.01" in text(staff.html())
+    assert "/keep-excess/" not in staff.html()
+    assert "Payment 1, €25.00, recorded" in text(staff.browser.page("/reverse-payment/o1").text)
+    staff.browser.submit("/order/o1", "/reverse-payment/", number="1")
+    assert "reversed a recorded payment of €25.00" in text(staff.html())
+    assert "/reverse-payment/" not in staff.html()
+
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    staff.browser.submit("/order/o1", "/record-payment/", amount_major="25.19", excess="0.20")
+    assert CliRunner().invoke(app, "payments keep-excess o1 --amount 0.20").exit_code == 0
+    assert "valid numbers: 2 (" in CliRunner().invoke(app, "payments reverse o1").stderr
+    assert "24.99 is still to pay" in CliRunner().invoke(app, "payments reverse o1 --number 2").stderr
+
+
 def test_staff_record_an_excess_in_the_dashboard_the_cli_and_the_client(staff, monkeypatch):
     staff.order("o1", CUP, settled=[{"by": "Invoice", "amount": 2499, "paid_later": True}])
     refused = staff.browser.submit("/order/o1", "/record-payment/", amount_major="30")
