@@ -17,7 +17,7 @@ from orderwright.application.reports.period import Period
 from orderwright.application.reports.sales import ORDERS_PER_READ
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.payment import AuthorizationStarted, CaptureStarted, PaymentEvent
-from orderwright.domain.process import BankDetailsRecorded, OrderView
+from orderwright.domain.process import AwaitedPaymentReceived, BankDetailsRecorded, OrderView, RecordedPaymentReversed
 from orderwright.domain.returns import ReplacementLinked
 from orderwright.domain.streams import payment_stream, require_order_id
 from orderwright.domain.values import major_units
@@ -92,12 +92,20 @@ def _rows_by_position(
     for recorded, view, entry in entries(order_id, history, _original(store, history)):
         if recorded.position in rows:
             movement = _outside_row(entry, recorded, view, period)
-            details = bank_details.get(recorded.meta.command_id)
+            details = bank_details.get(_payment_of(recorded, history).meta.command_id)
             if details and entry.received:
                 reference = decryptor.decrypt_note(details.note) if details.note else ""
                 movement = movement._replace(bank_date=str(details.bank_date or ""), bank_reference=reference)
             rows[recorded.position].append(movement)
     return rows
+
+
+def _payment_of(recorded: RecordedEvent, history: Sequence[RecordedEvent]) -> RecordedEvent:
+    """Return the payment that this event reverses, or else the event itself."""
+    if not isinstance(recorded.event, RecordedPaymentReversed):
+        return recorded
+    payments = [each for each in history if isinstance(each.event, AwaitedPaymentReceived)]
+    return payments[recorded.event.number - 1]
 
 
 def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderView | None:

@@ -1,6 +1,7 @@
 """Staff reverse a recorded payment or keep an excess. Orders cost EUR 43.90."""
 
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
@@ -52,6 +53,17 @@ def test_a_reversal_adds_a_row_and_the_real_payment_then_leaves_nothing_owed(sho
     assert movements(shop.store, "date type net position")[:1] == closed_month
     assert movements(shop.store, "type net")[1:] == [("receipt_reversed", -4390), ("receipt", 4390)]
     assert not shop.violations()
+
+
+def test_the_row_of_a_reversal_has_the_method_and_bank_details_of_its_receipt(shop):
+    shop.order(CUPS, payment=None, **INVOICE)
+    day = shop.clock.now.date() - timedelta(days=1)
+    pay(shop, 1000, bank_date=day, bank_reference="TRANSFER 17")
+    pay(shop, 500)
+    shop.do(REVERSE)
+    first, second, reversal = movements(shop.store, "payment_method bank_date bank_reference")
+    assert reversal == first != second
+    pay(shop, 1000, bank_date=day, bank_reference="TRANSFER 17")
 
 
 @pytest.mark.parametrize(("payments", "number"), [(0, None), (2, None), (1, 2)])

@@ -8,6 +8,7 @@ SCHEMAS_BY_MIGRATION = {
     120: 242,
     122: 244,
     123: 245,
+    125: 247,
 }
 """The number of event schemas that can be stored from each migration on. Never change a released migration's entry."""
 

@@ -309,7 +309,7 @@ def test_the_page_of_an_order_with_paid_duties_offers_to_ship_with_another_label
 def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli(staff, monkeypatch):
     staff.order("o1", CUP, settled=[{"by": "Invoice", "amount": 2499, "paid_later": True}])
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="25", excess="0.01")
-    assert "/keep-excess/o1" in staff.browser.page("/settle/o1?item=outside-1").text
+    assert "keep the excess" in staff.browser.page("/settle/o1?item=outside-1").text
     staff.browser.submit("/order/o1", "/keep-excess/")
     assert "kept an excess of €0.01" in text(staff.html())
     assert "/keep-excess/" not in staff.html()
