@@ -26,6 +26,7 @@ class ShopSettings(BaseModel):
     id_prefix: Annotated[str, Field(max_length=32)] = ""
     emails: Literal["shop", "orderwright"] = "shop"
     include_unpaid: bool = False
+    pay_later_methods: tuple[Annotated[str, Field(min_length=1)], ...] = ()
     include_test_orders: bool = False
     shipping_methods: dict[str, Literal["standard", "express", "pick-up"]] = Field(default_factory=dict)
     publish_stock: bool = False
@@ -39,6 +40,10 @@ class ShopSettings(BaseModel):
     keys_in_url: bool = False
     location: str = ""
     counter_warehouse: str = ""
+
+    def pays_later(self, method: str) -> bool:
+        """Return whether `pay_later_methods` names this payment method, ignoring case."""
+        return method.casefold() in map(str.casefold, self.pay_later_methods)
 
     @model_validator(mode="after")
     def _validate_statuses(self) -> Self:

@@ -104,6 +104,9 @@ class OrderSnapshot:
       and `exported` has them as digital lines.
     - `collected`: the shop has received or authorized the payment, unlike with cash on delivery or after a void.
     - `is_paid_on_delivery`: the carrier collects the payment, so `collected` only assumes it.
+    - `pays_later`: the setting `pay_later_methods` names the order's payment method.
+    - `may_be_completed_by_us`: the order has been completed, and has a shipment, after which the connector does that.
+    - `has_transaction`: a platform that does not record `received` has a payment provider's ID for the payment.
     - `payment_method`: the shop's name for the means of payment, or empty. It contains no personal data.
     - `received`: the total of all payments before refunds, or None if the platform does not record it.
     - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
@@ -148,6 +151,9 @@ class OrderSnapshot:
     currency: str
     collected: bool = True
     is_paid_on_delivery: bool = False
+    pays_later: bool = False
+    may_be_completed_by_us: bool = False
+    has_transaction: bool = False
     payment_method: str = ""
     received: int | None = None
     uncaptured: int = 0
@@ -166,6 +172,14 @@ class OrderSnapshot:
     deducted: Mapping[str, int] = field(default_factory=dict)
     detached: Mapping[str, int] = field(default_factory=dict)
     raw: object = field(default=None, repr=False)
+
+    def assumes_payment(self, *, was_assumed: bool = False) -> bool:
+        """Return whether only a status change makes this order `collected`, given that it was unpaid before."""
+        if not self.collected or self.received is not None:
+            return False
+        if self.pays_later or self.is_paid_on_delivery:
+            return True
+        return (was_assumed or self.may_be_completed_by_us) and not self.has_transaction
 
     def committed(self) -> dict[str, int]:
         """Return the reserved units by SKU that the shop holds against a listed product."""
@@ -300,6 +314,10 @@ class ShopApi(Protocol):
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
         """Write up to 100 quantities. Leave a product alone if its quantity has changed since it was read."""
+
+    def payment_methods(self) -> Mapping[str, str]:
+        """Return the titles of the shop's payment methods, by the name that `pay_later_methods` takes."""
+        ...
 
     def shipping_methods(self) -> Iterable[str]:
         """Return the names of the shipping methods that the shop offers or has recently used, except its own pickup."""

@@ -26,6 +26,7 @@ def check_shop(
             yield Finding.fail("SKUs", str(error), fix="let the credentials read products")
         return
     yield from _check_shipping_methods(api, options)
+    yield from _check_payment_methods(api, settings)
     if settings.follow_stock:
         products = [product for product in skus.translate(products) if product.is_sold]
     catalog = stock.classify(products)
@@ -78,6 +79,24 @@ def _label(product: Product) -> str:
     if product.has_other_sku():
         return f"{product.sku} ({product.shop_sku} in the shop)"
     return product.sku or product.name
+
+
+def _check_payment_methods(api: ShopApi, settings: ShopSettings) -> Iterator[Finding]:
+    """List the shop's methods, and warn about a name in `pay_later_methods` that is not among them."""
+    check = "payment methods"
+    try:
+        methods = api.payment_methods()
+    except (Transient, Poison, Misconfigured) as error:
+        yield Finding.warn(check, str(error), fix="let the credentials read the payment settings")
+        return
+    labels = {name: f"{name!r} ({title})" if title else repr(name) for name, title in sorted(methods.items())}
+    later = ", ".join(label for name, label in labels.items() if settings.pays_later(name))
+    others = ", ".join(label for name, label in labels.items() if not settings.pays_later(name))
+    yield Finding.ok(check, f"in pay_later_methods: {later or 'none'}; others: {others or 'none'}")
+    for name in settings.pay_later_methods:
+        if name.casefold() not in map(str.casefold, methods):
+            why = f"pay_later_methods names {name!r}, which is not among the shop's methods"
+            yield Finding.warn(check, why, fix="use one of the quoted names, unless no recent order has this method")
 
 
 def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Finding]:

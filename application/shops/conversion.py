@@ -39,7 +39,12 @@ def service_doubt(order: OrderSnapshot, options: ImportOptions) -> str:
 
 
 def _convert(order: OrderSnapshot, options: ImportOptions) -> ShopOrder:
-    reasons = set() if order.collected else {SkipReason.UNPAID}  # these replace the export's own reasons to skip it
+    is_cash_sale = order.is_paid_on_delivery and order.is_sold_in_person
+    was_paid_first = bool(order.paid_at and order.completed_at and order.paid_at < order.completed_at)
+    if was_paid_first:  # after a database restore, the connector imports orders that it has completed
+        order = replace(order, may_be_completed_by_us=False)
+    is_paid = order.collected and (is_cash_sale or not order.assumes_payment())
+    reasons = set() if is_paid else {SkipReason.UNPAID}  # these replace the export's own reasons to skip it
     return convert(order.exported, replace(options, is_file=False), reasons)
 
 

@@ -55,6 +55,10 @@ class Draft:
         """Add an event to the process stream."""
         self.add(((process_stream(self.view.order_id), (event,)),))  # type: ignore[arg-type]
 
+    def with_read(self, read: ShopOrderRead) -> OrderView:
+        """Return the order as it would be with this read, without recording the read."""
+        return after(self.view, ((process_stream(self.view.order_id), (read,)),))
+
     def run(self, kind: type[OrderCommand], **arguments: Any) -> CommandRefused | None:  # noqa: ANN401 - its fields
         """Add the events of a command, or return its refusal."""
         try:

@@ -16,6 +16,7 @@ from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
 from orderwright.application.shops import (
     departed_goods,
     details,
+    later_payments,
     lines,
     refund_requests,
     refunds,
@@ -38,6 +39,7 @@ from orderwright.domain.order import (
 from orderwright.domain.order.events import EditRequested, TextsChanged
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.shop_connection import (
@@ -196,6 +198,7 @@ class SyncShopOrder(OrderCommand):
         if _is_restored(draft, order) and restored_orders.can_continue(draft, order, self.options):
             return SyncResult(draft.view, draft.changes, uncounted=order.reserved, is_restored=True)
 
+        order = later_payments.follow(draft, order)
         shipments.withhold_old_numbers(draft, order)
         pending_lines = lines.check_cancellations(draft)
         order = _check_moved_lines(draft, order)
@@ -221,7 +224,7 @@ class SyncShopOrder(OrderCommand):
         if is_completed or order.status in ENDED or not missing:
             draft.agree(EXPECTED_UNITS)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
-        owes_nothing = refunds.unsettled_debt(draft.view) <= 0  # a refund in the shop may still remove the units
+        owes_nothing = not refunds.awaits_refund(draft.view)  # a refund in the shop may still remove the units
         if is_done_here and missing and owes_nothing:
             _report_expected_units(draft, missing)
         should_complete = is_done_here and has_shipped_all and not missing and not read.is_finished
@@ -345,6 +348,9 @@ class SyncShopOrder(OrderCommand):
             shipments=followed.shipment_ids,
             restocked=followed.restocked,
             is_unpaid=followed.payment.is_unpaid,
+            is_paid_later=draft.last_read.is_paid_later,
+            is_payment_assumed=draft.last_read.is_payment_assumed,
+            repaid=followed.refunds.repaid,
             uncaptured=followed.payment.uncaptured,
             pending_refunds=followed.payment.pending_refunds,
             explained=followed.refunds.explained,
@@ -399,7 +405,7 @@ def _check_moved_lines(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 def _missing_from_shop(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
     has_parcel_to_report = shipments.unreported_parcels(draft) and draft.last_read.status not in ENDED
-    if can_still_ship(draft.view) or has_parcel_to_report or refunds.unsettled_debt(draft.view) > 0:
+    if can_still_ship(draft.view) or has_parcel_to_report or refunds.awaits_refund(draft.view):
         draft.differ(MISSING, ORDER_MISSING)
     return SyncResult(draft.view, draft.changes)
 
@@ -443,13 +449,16 @@ def _cancel_unshipped(draft: Draft, order: OrderSnapshot) -> None:
     """Cancel what has not shipped, because the order has ended in the shop. An unpaid parcel has its own item."""
     is_with_customer = returns.has_goods_with_customer(draft)
     is_newly_cancelled = order.status == "cancelled" and draft.last_read.status not in ENDED
+    is_charged = order.collected
+    if draft.last_read.is_paid_later:
+        is_charged = bool(outside_account(draft.view).received) or not draft.view.placed.cash_on_delivery
     refusal = draft.run(CancelOrder, reason=CancelReason.OTHER) if can_still_ship(draft.view) else None
     if refusal:
         description = f"the order was {order.status} in the shop, but {refusal.reason}"
         draft.conflict(
             description, once_per=f"cancellation-refused:{order.status}:{refusal.code}", is_payment_in_doubt=True
         )
-    elif is_newly_cancelled and order.collected and is_with_customer and not shipments.unreported_parcels(draft):
+    elif is_newly_cancelled and is_charged and is_with_customer and not shipments.unreported_parcels(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
 
 

@@ -19,7 +19,7 @@ from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.accounts.balance import OutsideAccount, outside_account
 from orderwright.domain.process.accounts.capture_amounts import units_not_cancelled
 from orderwright.domain.process.core.shop_connection import ENDED, LINES, TOTAL, ShopOrderRead, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
@@ -46,10 +46,11 @@ class RefundsResult:
     explained: int
     unrefundable: int
     deleted_refunds: int
+    repaid: int
 
     @classmethod
     def of(cls, read: ShopOrderRead) -> Self:
-        return cls(explained=read.explained, unrefundable=read.unrefundable, deleted_refunds=read.deleted_refunds)
+        return cls(explained=read.explained, unrefundable=read.unrefundable, deleted_refunds=read.deleted_refunds, repaid=read.repaid)
 
 
 def record_refunds(
@@ -80,7 +81,8 @@ def record_refunds(
     repaid = _repaid_by_refunds(draft, order, new_refund.amount)
     explained = _explained_with(draft, repaid)
     no_longer_owed = _no_longer_owed(draft, order, payment, repaid=repaid, reduction=reduction)
-    settle_debt(draft, no_longer_owed, refund_to_announce=0 if shop_sends_emails else new_refund.amount)
+    is_credit = last_read.is_paid_later and _paid_back(draft, new_refund.amount, explained) < new_refund.amount
+    settle_debt(draft, no_longer_owed, refund_to_announce=0 if shop_sends_emails or is_credit else new_refund.amount)
     unrefundable = last_read.unrefundable
     if order.received is None:  # such a shop refunds only up to its current total
         unrefundable = max(0, unrefundable + reduction)
@@ -94,7 +96,8 @@ def record_refunds(
         if new_refund.amount > itemized and is_before_shipping and _may_cover_a_unit(draft.view, unexplained):
             draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
     legacy_reads.check_refunds(draft, order)
-    return RefundsResult(explained=explained, unrefundable=unrefundable, deleted_refunds=deleted)
+    paid_back = last_read.repaid + _paid_back(draft, new_refund.amount, explained)
+    return RefundsResult(explained=explained, unrefundable=unrefundable, deleted_refunds=deleted, repaid=paid_back)
 
 
 def follow_surplus(draft: Draft, order: OrderSnapshot, details: DetailsResult) -> None:
@@ -135,7 +138,7 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> PaymentResult:
     unexplained = max(0, order.refunded - draft.last_read.explained)
     overpaid = max(0, draft.last_read.surplus - unexplained)  # its refund pays no debt
     payment = PaymentResult(
-        is_unpaid=not order.collected or order.received == 0,
+        is_unpaid=draft.last_read.is_paid_later or not order.collected or order.received == 0,
         uncaptured=order.uncaptured if is_capture_due else 0,
         pending_refunds=max(0, order.pending_refunds - overpaid),
     )
@@ -162,6 +165,18 @@ def has_unexplained_pending_refund(draft: Draft, payment: PaymentResult) -> bool
 
 def total_debt(view: OrderView) -> int:
     """Return all that the shop owes or has repaid, once the pending cancellation or edit has finished."""
+    return _final_account(view).debt
+
+
+def awaits_refund(view: OrderView) -> bool:
+    """Return whether a debt is open that the shop has yet to refund, or to remove from its total."""
+    read = view.process.shop.last_read
+    if read and read.is_paid_later and (read.is_payment_assumed or outside_account(view).received):
+        return _final_account(view).unsent > 0
+    return unsettled_debt(view) > 0
+
+
+def _final_account(view: OrderView) -> OutsideAccount:
     edit = view.order.editing
     if edit and not view.order.cancelling:
         view = edits.as_edited(view, edit, edit.at)
@@ -169,7 +184,7 @@ def total_debt(view: OrderView) -> int:
     pending = order.cancelling_units
     if order.cancelling and order.is_ending():
         pending = open_units(order, view.handed_over())
-    return outside_account(view, by_line(pending)).debt
+    return outside_account(view, by_line(pending))
 
 
 def unsettled_debt(view: OrderView) -> int:
@@ -185,6 +200,14 @@ def settle_debt(draft: Draft, amount: int, *, refund_to_announce: int = 0) -> No
         draft.record(
             MoneyOwedSettled(debt="outside", amount=settled, by=context.actor, note="", at=context.now, notify=notify)
         )
+
+
+def _paid_back(draft: Draft, new_refund: int, explained: int) -> int:
+    """Return the money that a refund of an order that is paid later has returned. The rest only lowers the price."""
+    if not (new_refund and draft.last_read.is_paid_later):
+        return 0
+    view = draft.with_read(replace(draft.last_read, explained=explained))
+    return min(new_refund, _final_account(view).unsent)
 
 
 def _may_cover_a_unit(view: OrderView, refunded: int) -> bool:
@@ -255,13 +278,15 @@ def _no_longer_owed(draft: Draft, order: OrderSnapshot, payment: PaymentResult, 
     debt = total_debt(view)
     unsettled = unsettled_debt(view)
     amount = repaid
-    # If no parcel from here stated an amount, the carrier has collected only the shop's new total.
-    is_collected_now = draft.last_read.is_unpaid and order.is_paid_on_delivery and not draft.shipped()
     if payment.is_unpaid and order.status in ENDED:
         amount = debt
-    elif payment.is_unpaid or is_collected_now:  # the shop will not collect what it has removed
+    elif payment.is_unpaid:  # the shop will not collect what it has removed
         cancelled_now = debt - total_debt(draft.initial)  # less than `reduction` if an operator cancelled first
         amount = max(amount, reduction, cancelled_now)
+    if draft.last_read.is_paid_later:  # money that was recorded here stays owed
+        dropped = max(0, view.process.settled_by_connector - draft.last_read.explained)
+        unpaid = view.placed.settled_elsewhere() - outside_account(view).received - dropped
+        amount = max(repaid, min(amount, unpaid))
     if amount and abs(unsettled - amount) <= rounding_tolerance(view):
         amount = unsettled
     if order.received:  # the shop cannot owe more than it has kept
@@ -282,10 +307,13 @@ def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> i
     refunded = max(0, recorded.refunded - draft.last_read.surplus)  # including `new_refund`
     unexplained = refunded - draft.last_read.explained
     # A new refund first returns what was overpaid before the import, unless it has the amount of the open debt.
-    for_debts = max(new_refund - returns.refunded_for_other_goods(draft, order, new_refund), unsettled_debt(view))
+    for_other_goods = returns.refunded_for_other_goods(draft, order, new_refund)
+    for_debts = max(new_refund - for_other_goods, unsettled_debt(view))
     by_new_refund = (
         new_refund if _equals_open_debt(view, new_refund) else max(0, min(new_refund, unexplained, for_debts))
     )
+    if draft.last_read.is_paid_later:  # a debt that has only lowered the invoice awaits no refund
+        by_new_refund = min(by_new_refund, max(0, new_refund - for_other_goods))
 
     itemized = legacy_reads.itemized(draft, order)
     for_unknown_goods = min(unexplained, recorded.refunded - itemized)

@@ -19,6 +19,7 @@
 | A refund is paid, or a debt is settled | `returned` +, `unsent` - | `returned` + |
 | A refund at the provider, or a lost dispute | `returned` +, `unexplained` + | |
 | A connected shop refunds what was not owed | | `returned` +, `unexplained` + |
+| It does so for an order that is paid later | | `price` -; `returned` + what that leaves overpaid |
 | A later refund deducts such money | `unexplained` -, `reductions` + | |
 
 Amounts are in minor units. Orderwright moves only the gateway's money; staff or a connected shop repay outside money.
@@ -280,7 +281,7 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     transferred = _transferred(view)
     # Refunds cannot lower the price below 0, except with money from the gateway account.
     reductions = min(goods + transferred, _approved_outside(view) + beyond_gateway(view))
-    full_price = max(0, goods + transferred - reductions - payments.uncollectible)
+    full_price = max(0, goods + transferred - reductions - payments.lowered - payments.uncollectible)
     price = max(0, full_price - payments.on_delivery)
     payments = payments.at_price(price)
 
@@ -303,7 +304,7 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
         awaited=open_invoice + payments.on_delivery,
         due=full_price if payments.is_due else 0,
         unconfirmed=0 if payments.is_reported else max(0, owed_if_paid - unsent),
-        credited=0 if payments.is_reported else max(0, min(not_invoiced - unused, reductions)),
+        credited=0 if payments.is_reported else max(0, min(not_invoiced - unused, reductions + payments.lowered)),
         refundable=max(0, full_price - payments.unexplained - repaid_in_excess),
         unused=unused,
         overpaid=payments.overpaid,

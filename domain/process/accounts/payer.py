@@ -5,7 +5,7 @@
 | A gift card, a marketplace, or any other plain part of `settled` | At once |
 | An invoice or a transfer: a part that is `paid_later`, or was imported unpaid | When staff record it |
 | A carrier, for `cash_on_delivery` | When the parcel arrives, or staff record it |
-| A connected shop | When the shop says so, except for the cash of a lost or returned parcel |
+| A connected shop | When the shop says so. If its order `is_paid_later`, the two rows above apply instead |
 
 The cash of a reshipped parcel is awaited on the replacement order. The original order counts it as received, until
 `ReplacementUnpaid` says otherwise, but owes none of it while it is `reshipped_cash`. A worker records a delivery only on
@@ -51,6 +51,7 @@ class OutsidePayments(Struct, frozen=True, kw_only=True):
     on_delivery: int = 0  # what the parcels that have not arrived yet will collect
     reshipped: int = 0  # the part of `received` that replacements may not have collected yet
     uncollectible: int = 0  # what lost and refused parcels were to collect, unless an approved refund includes it
+    lowered: int = 0  # by how much refunds in a shop have lowered the price, beyond the refunds approved here
     is_reported: bool = False  # the payer reports its payments, so staff record none
     is_due: bool = False  # the payer reports that it has yet to collect anything
     dropped: int = 0  # the debts that a connector cancelled after a refund in the shop; they are not in `received`
@@ -69,7 +70,8 @@ def has_outside_money(view: OrderView) -> bool:
 
 def outside_payments(view: OrderView) -> OutsidePayments:
     placed = view.placed
-    if read := view.process.shop.last_read:
+    read = view.process.shop.last_read
+    if read and not read.is_paid_later:
         return _reported_by_shop(view, read)
     collected, on_delivery = _cash(view)
     if view.returns.link:
@@ -82,7 +84,8 @@ def outside_payments(view: OrderView) -> OutsidePayments:
     in_advance = placed.settled_elsewhere() - placed.cash_on_delivery - invoice
     return OutsidePayments(
         received=in_advance + recorded + collected,
-        returned=view.process.settled.get("outside", 0),
+        returned=_repaid(view, read) if read else view.process.settled.get("outside", 0),
+        lowered=view.process.shop.unexplained_refunds() if read else 0,
         invoiced=max(0, invoice - for_invoice),
         overpaid=max(0, for_invoice - invoice),
         on_delivery=on_delivery,
@@ -94,7 +97,7 @@ def outside_payments(view: OrderView) -> OutsidePayments:
 def can_record_excess(view: OrderView) -> bool:
     """Return whether the customer pays outside the gateway, and staff keep the record of that money on this order."""
     lacks_receipt = promised(view.placed) > view.placed.cash_on_delivery and _was_treated_as_paid(view)
-    if view.process.shop.last_read or view.returns.link or lacks_receipt:
+    if view.process.shop.reports_payment() or view.returns.link or lacks_receipt:
         return False
     return bool(view.placed.settled or view.payment.collected_elsewhere)
 
@@ -147,7 +150,7 @@ def joins_promise(view: OrderView, paid_by: str | None) -> bool:
     if _uses_gateway(view):  # the gateway pays for the last goods
         return False
     if read := view.process.shop.last_read:
-        return read.is_unpaid and bool(placed.cash_on_delivery) and paid_by == placed.shop
+        return read.is_unpaid and bool(placed.cash_on_delivery or read.is_paid_later) and paid_by == placed.shop
     if placed.cash_on_delivery:
         return paid_by is None or paid_by.casefold() in {CASH_ON_DELIVERY, promised_first(placed)[0].by.casefold()}
     names = {part.by.casefold() for part in placed.settled if part.paid_later}
@@ -156,7 +159,7 @@ def joins_promise(view: OrderView, paid_by: str | None) -> bool:
 
 def _was_treated_as_paid(view: OrderView) -> bool:
     """Return whether staff repaid an unpaid import without recording its payment, as releases up to 0.5.0 let them."""
-    if view.process.receipts or is_marked_paid_later(view.placed):
+    if view.process.receipts or is_marked_paid_later(view.placed) or view.process.shop.is_paid_later():
         return False
     return view.process.settled.get("outside", 0) > view.placed.settled_elsewhere() - promised(view.placed)
 
@@ -192,7 +195,7 @@ def repayments(view: OrderView) -> Repayments:
         is_reported=True,
         is_automatic=not is_missing and (read.refund_status == "sent" or may_send),
         is_requested=bool(read.refund_status),
-        refunded=shop.refunded,
+        refunded=_repaid(view, read) if read.is_paid_later else shop.refunded,
         unassigned=shop.unexplained_refunds(),
         pending=read.pending_refunds,
     )
@@ -247,6 +250,11 @@ def _has_other_total_in_shop(view: OrderView) -> bool:
     return all(abs(read.total - total) > rounding for total in known)
 
 
+def _repaid(view: OrderView, read: ShopOrderRead) -> int:
+    """Return what has gone back for an order that is paid later. The connector also settles debts that nobody paid."""
+    return view.process.settled.get("outside", 0) - view.process.settled_by_connector + read.repaid
+
+
 def _reported_by_shop(view: OrderView, read: ShopOrderRead) -> OutsidePayments:
     if read.is_unpaid:
         invoiced = 0 if read.status in ENDED else promised(view.placed) - view.placed.cash_on_delivery
@@ -259,7 +267,7 @@ def _reported_by_shop(view: OrderView, read: ShopOrderRead) -> OutsidePayments:
     returned = max(repaid, read.explained) + view.process.shop.unexplained_refunds()
     received = view.placed.settled_elsewhere() - never_paid
     uncollectible = 0
-    if unpaid := unpaid_cash(view):  # the shop only assumed this cash
+    if unpaid := unpaid_cash(view):  # reads up to schema 5 counted assumed cash, and their report rows must stay
         possible = view.placed.settled_elsewhere() - view.placed.cash_on_delivery + sum(_cash(view))
         received = min(received, max(possible, returned))  # a refund of assumed cash only cancels its receipt
         uncollectible = max(0, sum(unpaid.values()) - _refunded_early(view, list(unpaid)))
@@ -290,7 +298,8 @@ def is_unpaid_parcel(view: OrderView, number: int) -> bool:
     read = view.process.shop.last_read
     if read is None:
         return bool(view.placed.cash_on_delivery and parcel.undelivered) and not may_have_paid_in_shop(view)
-    is_cash_missing = bool(view.placed.cash_on_delivery and read.is_paid_on_delivery and parcel.undelivered)
+    is_cash_open = read.is_paid_later or read.is_paid_on_delivery
+    is_cash_missing = bool(view.placed.cash_on_delivery and is_cash_open and parcel.undelivered)
     return is_cash_missing or leaves_shop_order_unpaid(view, number)
 
 
@@ -300,14 +309,20 @@ def leaves_shop_order_unpaid(view: OrderView, number: int) -> bool:
     read = view.process.shop.last_read
     if not (read and parcel and parcel.handed_over and view.placed.total.amount):
         return False
+    shipped = [n for n, each in view.fulfillments.items() if each.handed_over and each.warehouse()]
+    if read.is_paid_later:
+        has_money = view.process.receipts or any(parcel_cash.has_arrived(view, each) for each in shipped)
+        if has_money or not view.placed.cash_on_delivery:
+            return False
     if read.is_unpaid and (read.status == "cancelled" or parcel.undelivered == "returned"):
         return True
-    shipped = [each for each in view.fulfillments.values() if each.handed_over and each.warehouse()]
-    return read.is_paid_on_delivery and all(each.undelivered for each in shipped)
+    return read.is_paid_on_delivery and all(view.fulfillments[each].undelivered for each in shipped)
 
 
 def may_have_paid_in_shop(view: OrderView) -> bool:
     """Return whether a later export of an imported order suggests a payment."""
+    if view.process.shop.is_paid_later():  # the connector would have read that payment
+        return False
     return any(event.change in MAY_SHOW_PAYMENT for event in view.process.shop_changes)
 
 
@@ -332,7 +347,7 @@ def reshipped_cash(view: OrderView) -> dict[str, int]:
     This order does not see their deliveries. It relies on the answer, or on a refund of goods that they delivered.
     A replacement whose goods are all refunded collects nothing more.
     """
-    if view.returns.link or view.process.shop.last_read or not view.placed.cash_on_delivery:
+    if view.returns.link or view.process.shop.reports_payment() or not view.placed.cash_on_delivery:
         return {}
     arrived = {credit.order_id for credit in view.returns.credits if not parcel_cash.claimed_cash(view, credit)}
     amounts = {}
@@ -351,7 +366,7 @@ def unclaimed_cash(view: OrderView) -> int:
     unpaid = unpaid_cash(view)
     if not unpaid:
         return 0
-    refunded = 0 if view.process.shop.last_read else _refunded_early(view, list(unpaid))
+    refunded = 0 if view.process.shop.reports_payment() else _refunded_early(view, list(unpaid))
     return max(0, sum(unpaid.values()) - _claimed_cash(view) - refunded)
 
 
@@ -373,7 +388,7 @@ def unreported_surplus_cash(view: OrderView) -> dict[int, int]:
 
     The customer does not owe this cash, so it is not awaited. It counts as received once the parcel arrives.
     """
-    if not view.placed.cash_on_delivery or view.returns.link or view.process.shop.last_read:
+    if not view.placed.cash_on_delivery or view.returns.link or view.process.shop.reports_payment():
         return {}
     shares = {} if may_have_paid_in_shop(view) else parcel_cash.surplus_shares(view)
     return {

@@ -102,9 +102,12 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `reviewed_debt`: the part of all that was ever owed which the connector has sent, or has left to staff.
     - `refund_status`: empty, `sent` while the shop may be executing a refund, or `unconfirmed` if it confirmed none.
     - `payment_method`: the shop's name for the customer's means of payment, or empty. No money rule depends on it.
+    - `is_paid_later`: Orderwright records the payment, as for a direct order. Such an order stays `is_unpaid`.
+    - `is_payment_assumed`: the shop has shown the order as paid only because its status changed.
+    - `repaid`: the part of the shop's refunds that returned money while the order was `is_paid_later`.
     """
 
-    SCHEMA = 5
+    SCHEMA = 6
 
     shop: str
     status: ShopStatus
@@ -141,6 +144,9 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     refund_status: RefundStatus = ""
     texts: tuple[tuple[str, str], ...] = ()
     payment_method: str = ""
+    is_paid_later: bool = False
+    is_payment_assumed: bool = False
+    repaid: int = 0
 
     def _summary(self) -> str:
         if self.successor:
@@ -287,8 +293,15 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
         }
 
     def is_unpaid(self) -> bool:
-        """Return whether the shop shows no payment, so that no money can be owed to the customer."""
+        """Return whether the shop shows no payment that counts."""
         return self.last_read is not None and self.last_read.is_unpaid
+
+    def is_paid_later(self) -> bool:
+        """Return whether the order's payment follows the rules of a direct order, although it has a shop."""
+        return self.last_read is not None and self.last_read.is_paid_later
+
+    def reports_payment(self) -> bool:
+        return self.last_read is not None and not self.last_read.is_paid_later
 
     def is_waiting_briefly(self) -> bool:
         """Return whether the order waits for something in the shop that usually ends by itself soon."""

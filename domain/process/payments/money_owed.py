@@ -109,7 +109,7 @@ def _outside_advice(view: OrderView) -> str:
     if advice := repayment_advice(view, by_choice=by_choice):
         return advice
     is_cash_open = view.placed.cash_on_delivery and (account.awaited or view.returns.replacement_ids())
-    if is_cash_open and not payer.repayments(view).is_reported:
+    if is_cash_open and not view.process.shop.reports_payment():
         return (
             "The order is cash on delivery. If a parcel or its replacement was refused or lost, first update its delivery "
             "status and resolve it. Wait until any replacement has collected its cash. Repay what is still listed, "

@@ -25,7 +25,8 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
         return
     outside = outside_account(view)
     unsettled = outside.unsettled
-    if read.is_unpaid and unsettled > 0:
+    may_collect = read.is_unpaid and not (read.is_payment_assumed or outside.received)
+    if may_collect and unsettled > 0:
         key = f"shop-total-{outside.debt}"
         amount = Text(view.money(unsettled))
         yield Item(
@@ -71,9 +72,22 @@ def repayment_advice(view: OrderView, *, by_choice: bool) -> str:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     shop = view.process.shop
     read = shop.last_read
+    if read and read.is_paid_later:
+        return _paid_later_advice(view)
     if read is None or (by_choice and not (shop.conflicts or read.refund_status)):
         return ""
     return _connected_advice(view, read)
+
+
+def _paid_later_advice(view: OrderView) -> str:
+    if not view.process.shop.refunded:
+        return ""
+    return Text(
+        "The shop lists refunds of ",
+        view.money(view.process.shop.refunded),
+        ", so check whether the customer already has this money. If not, repay it yourself, without another refund in "
+        "the shop. Then record it as settled.",
+    )
 
 
 def _connected_advice(view: OrderView, read: ShopOrderRead) -> str:

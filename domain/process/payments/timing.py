@@ -44,7 +44,7 @@ def reserves_stock(view: OrderView, policy: Policy) -> bool:
     """Return whether this is a fully paid preorder that reserves its units until its release date."""
     if not _reserves_once_paid(view, policy):
         return False
-    is_paid_later = payer.is_marked_paid_later(view.order.original or view.placed)
+    is_paid_later = payer.is_marked_paid_later(view.order.original or view.placed) or view.process.shop.is_paid_later()
     return not (is_paid_later and balance(view).awaited)
 
 

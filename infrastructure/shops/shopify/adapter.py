@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import cast
 
+from orderwright.application.imports.order_conversion import as_label
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.shopify_graphql import numeric_id
 from orderwright.application.shops.api import (
@@ -54,6 +55,9 @@ _ADDRESSES = f"""{{
 }}"""
 _METHODS = f"""{{
     orders(first: 100, reverse: true) {{ nodes {{ shippingLine {{ title }} shippingAddress {{ zip }} }} {PAGE_INFO} }}
+}}"""
+_GATEWAYS = f"""{{
+    orders(first: 100, reverse: true) {{ nodes {{ transactions {{ formattedGateway }} }} {PAGE_INFO} }}
 }}"""
 
 _REQUIRED_SCOPES = (
@@ -184,6 +188,12 @@ class ShopifyApi:
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
         return stock.set_stock(self._client, self._location.id, quantities)
+
+    def payment_methods(self) -> dict[str, str]:
+        """Return the gateways of recent orders. Their names are their titles."""
+        orders = self._client.call(_GATEWAYS, Page[dict[str, list[dict[str, str | None]]]]).nodes
+        transactions = [each for order in orders for each in order.get("transactions", ())]
+        return dict.fromkeys({as_label(each.get("formattedGateway") or "") for each in transactions} - {""}, "")
 
     def shipping_methods(self) -> set[str]:
         """Return the titles in recent orders, because listing the shop's rates would need another scope."""

@@ -259,6 +259,9 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
             unshipped[key] = min(line.current_quantity, max(assigned[key], line.current_quantity - shipped[key]))
     payment = _payment(order)
     financial_status = order.display_financial_status
+    method = _payment_method(order)
+    pays_later = any(map(settings.pays_later, [method, *method.split(" + ")]))
+    ships_unpaid = settings.include_unpaid or pays_later
     is_ignored_test = order.test and not settings.include_test_orders
     if is_ignored_test:
         verdict = _Verdict("ignored", "a test order")
@@ -270,7 +273,7 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         verdict = _unshipped_verdict(
             order,
             [each for each in assignments if unshipped[each.line]],
-            payment._replace(is_paid=True) if settings.include_unpaid and financial_status == "PENDING" else payment,
+            payment._replace(is_paid=True) if ships_unpaid and financial_status == "PENDING" else payment,
             is_routed=all(units <= assigned[key] for key, units in unshipped.items()),
         )
     else:
@@ -303,7 +306,8 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         shipments=shipments,
         currency=order.current_total_price_set.presentment_money.currency_code,
         collected=financial_status in _COLLECTED,
-        payment_method=_payment_method(order),
+        pays_later=pays_later,
+        payment_method=method,
         received=payment.received,
         uncaptured=payment.uncaptured,
         refunded=payment.refunded,

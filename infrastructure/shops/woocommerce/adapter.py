@@ -25,7 +25,7 @@ from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Kind, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
-from orderwright.infrastructure.shops.woocommerce.checks import check_shop
+from orderwright.infrastructure.shops.woocommerce.checks import enabled_methods, check_shop
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
 from orderwright.infrastructure.shops.woocommerce.refunds import LAST_REQUEST, PaymentMethods, request_body
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data, note_text
@@ -134,6 +134,12 @@ class WooCommerceApi:
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         return self._catalog.set_stock(quantities)
+
+    def payment_methods(self) -> dict[str, str]:
+        """Add the methods of recent orders to the enabled ones, because staff can enter an order with another."""
+        orders = self._client.page("/orders", _fields="id,payment_method").items
+        used = {str(order["payment_method"]): "" for order in orders if order.get("payment_method")}
+        return used | enabled_methods(self._client)
 
     def shipping_methods(self) -> set[str]:
         """Add the methods of recent orders to those of the zones, because a plugin can name its rates at checkout."""

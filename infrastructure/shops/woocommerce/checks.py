@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.imports.woocommerce import PICKUP_METHODS
+from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused
@@ -42,6 +42,13 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])
         if name == "connection":
             return
+
+
+def enabled_methods(client: Client) -> dict[str, str]:
+    """Return the titles of the payment methods that the checkout offers, by ID."""
+    reply, _ = client.request("/payment_gateways", {"_fields": "id,enabled,title"})
+    methods = [method for method in reply if isinstance(method, dict)] if isinstance(reply, list) else []
+    return {str(each.get("id")): plain_text(str(each.get("title") or "")) for each in methods if each.get("enabled")}
 
 
 def _connection(client: Client, _settings: ShopSettings) -> Problem:
@@ -95,9 +102,7 @@ def _has_recent_pickup(client: Client) -> bool:
 
 
 def _cash_on_delivery(client: Client, _settings: ShopSettings) -> Problem:
-    reply, _ = client.request("/payment_gateways", {"_fields": "id,enabled"})
-    methods = [method for method in reply if isinstance(method, dict)] if isinstance(reply, list) else []
-    if any(method.get("id") == "cod" and method.get("enabled") for method in methods):
+    if "cod" in enabled_methods(client):
         return "the shop offers cash on delivery, but such orders are not imported", "set include_unpaid = true"
     return None
 

@@ -37,11 +37,12 @@ _META_KEYS = (
 META_FILTER = {f"include_meta[{index}]": key for index, key in enumerate(_META_KEYS)}
 """Query parameters in PHP's array syntax. The route of a single order would read a list with commas as one key."""
 SUMMARY_FIELDS = (
-    "id,number,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
+    "id,number,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data,"
+    "date_completed_gmt,transaction_id"
 )
 FIELDS = (
     f"{SUMMARY_FIELDS},parent_id,shipping_total,shipping_tax,total_tax,billing,shipping,customer_note,line_items,"
-    "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed,date_completed_gmt,created_via,payment_method_title"
+    "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed,created_via,payment_method_title"
 )
 
 Related = Callable[[str], list[JsonObject]]
@@ -96,6 +97,9 @@ def snapshot(
         currency=str(order.get("currency")),
         collected=_is_collected(order),
         is_paid_on_delivery=on_delivery,
+        pays_later=settings.pays_later(str(order.get("payment_method"))),
+        may_be_completed_by_us=bool(order.get("date_completed_gmt")) and _may_have_reports(source),
+        has_transaction=bool(order.get("transaction_id")),
         payment_method=_payment_method(source),
         changes_silently=bool(order.get("refunds")),  # deleting a refund does not modify the order
         url=f"{settings.url.rstrip('/')}/wp-admin/post.php?post={order['id']}&action=edit",
@@ -215,8 +219,15 @@ def _whole_words(text: str) -> str:
     return f" {' '.join(words)} "
 
 
+def _may_have_reports(order: JsonObject) -> bool:
+    with suppress(CommandRefused):
+        meta = meta_data(order)
+        return any(map(meta.has, (REPORTED, "_fulfillment_status", "_wc_shipment_tracking_items")))
+    return True
+
+
 def _is_collected(order: Resource) -> bool:
-    """Return whether the order counts as paid. Cash on delivery does from its completion on, unless it is cancelled."""
+    """Return whether the shop shows the order as paid. Cash on delivery is from its completion on, unless it is cancelled."""
     has_payment_date = bool(order.get("date_paid_gmt"))
     if order.get("payment_method") == "cod":
         return has_payment_date and order.get("status") in {"completed", "refunded", "trash"}

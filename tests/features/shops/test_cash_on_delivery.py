@@ -93,8 +93,7 @@ def test_an_unreported_parcel_stays_in_transit_until_the_shop_shows_a_real_payme
     shop.settle()
     assert shop.view(order).fulfillments[1].under_way()
     if platform == "woocommerce":
-        shop.fake.orders[int(order)]["payment_method"] = "stripe"
-        shop.fake.change_note(order, "")
+        shop.fake.pay_by_card(order)
     else:
         shop.fake.pay(order)
     shop.settle()
@@ -117,7 +116,7 @@ def test_the_cash_of_a_reshipped_parcel_counts_once(shop, platform):
         shop.fake.pay(order)
     shop.settle()
     rows = movements(shop.memory.store, "payment_method net")
-    assert [amount for _, amount in rows] == ([2480] if platform == "shopify" else [2480, -2480, 2480])
+    assert [amount for _, amount in rows] == [2480]
     assert all(means.casefold().startswith("cash on delivery") for means, _ in rows)
 
 
@@ -129,7 +128,7 @@ def net_and_debts(shop):
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
 @pytest.mark.parametrize("outcome", ["returned", "lost"])
-def test_the_cash_that_the_shop_assumed_is_reversed_if_the_parcel_does_not_arrive(shop, outcome):
+def test_the_cash_counts_only_if_the_parcel_arrives(shop, outcome):
     order = shop.order({"CUP": 2}, method="cod")
     shop.ship(order)
     shop.settle()
@@ -158,11 +157,11 @@ def test_only_the_delivered_one_of_two_parcels_is_received_and_can_be_owed(shop)
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
 @pytest.mark.parametrize("outcome", ["returned", "lost"])
-def test_a_cancellation_in_the_shop_reverses_the_cash_that_it_assumed(shop, outcome):
+def test_an_undelivered_order_that_the_shop_cancels_has_no_movements(shop, outcome):
     order = shop.order({"CUP": 2}, method="cod")
     shop.execute(c.ShipParcel, order, tracking="1Z999")
     shop.settle()
     shop.execute(c.RecordDelivery, order, parcel=1, outcome=outcome)
     shop.fake.cancel(order)
     shop.settle()
-    assert movements(shop.memory.store, "type net") == [("receipt", 2480), ("receipt_reversed", -2480)]
+    assert movements(shop.memory.store, "type net") == []

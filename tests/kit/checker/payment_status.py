@@ -32,6 +32,8 @@ def paid_for_gateway_share(model: OrderModel, events: list[Event]) -> int:
 def _paid(model: OrderModel, events: list[Event]) -> int:
     paid = paid_for_gateway_share(model, events)
     reads = _own(events, "ShopOrderRead")
+    if reads and reads[-1].get("is_paid_later"):  # the rules of a direct order apply
+        reads = []
     if not (reads and reads[-1].get("is_unpaid")):
         # A debt that the connector settled without a refund was never paid.
         by_connector = [row for row in _own(events, "MoneyOwedSettled") if row["by"].startswith("shop:")]
@@ -77,6 +79,9 @@ def _not_invoiced(model: OrderModel, events: list[Event]) -> int:
     unused = max(0, sum(part["amount"] for part in parts) - model.gross_price(model.ordered - model.cancelled))
     granted = _total(_own(events, "OutsideRefundApproved")) - _total(_own(events, "OutsideRefundWithdrawn"))
     repaid = _total([row for row in _own(events, "MoneyOwedSettled") if row["debt"] == "outside"])
+    if reads := _own(events, "ShopOrderRead"):
+        granted += max(0, _total(_own(events, "ShopRefundRecorded")) - reads[-1].get("explained", 0))
+        repaid = _repaid(events)
     return int(max(0, min(unpaid, unused + granted - repaid)))
 
 
@@ -177,11 +182,13 @@ def _repaid(events: list[Event]) -> int:
     settlements, reads = _own(events, "MoneyOwedSettled"), _own(events, "ShopOrderRead")
     if not reads:
         return _total(settlements)
+    by_staff = _total([row for row in settlements if not row["by"].startswith("shop:")])
+    if reads[-1].get("is_paid_later"):
+        return by_staff + int(reads[-1].get("repaid", 0))
     if reads[-1].get("is_unpaid"):
         return 0
     explained = reads[-1].get("explained", 0)
     by_shop = max(explained, _total(_own(events, "ShopRefundRecorded")) - reads[-1].get("surplus", 0))
-    by_staff = _total([row for row in settlements if not row["by"].startswith("shop:")])
     return by_shop + max(0, min(by_staff, _total(settlements) - explained))  # staff may record the shop's refund too
 
 

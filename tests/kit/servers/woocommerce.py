@@ -167,6 +167,9 @@ class FakeWooCommerce(FakeShop):
                 "line_items": [self._line(sku, quantity) for sku, quantity in units.items()],
                 **{name: [] for name in ("meta_data", "fee_lines", "coupon_lines", "tax_lines", "refunds")},
                 **self._date("created"),
+                "transaction_id": f"pi_{number}" if paid and method in {"", "stripe"} else "",
+                "date_completed": None,
+                "date_completed_gmt": None,
                 "date_paid": None,
                 "date_paid_gmt": None,
             }
@@ -200,6 +203,16 @@ class FakeWooCommerce(FakeShop):
             if self._order(order, "on-hold", "pending", "failed")["date_paid"]:
                 raise NotPossible("the order is paid")
             self.set_status(order, "processing")
+
+    def pay_by_card(self, order):
+        """Pay through the order's payment link. As `payment_complete` does, this keeps an earlier payment date."""
+        with self.lock:
+            found = self.orders[int(order)]
+            found |= {"payment_method": "stripe", "payment_method_title": _TITLES["stripe"]}
+            found["transaction_id"] = f"pi_{order}"
+            if not found["date_paid"]:
+                found |= self._date("paid")
+            self._set_status(found, "completed" if found["status"] == "completed" else "processing")
 
     def hold(self, order, *, held=True):
         with self.lock:
@@ -495,7 +508,7 @@ class FakeWooCommerce(FakeShop):
                 return {"code": "JP", "name": "Japan", "states": [{"code": "JP13", "name": "Tokyo"}]}
             case ["payment_gateways"]:
                 return [
-                    {"id": name, "enabled": name in self.payment_methods, "method_supports": supports}
+                    {"id": name, "title": _TITLES.get(name, ""), "enabled": name in self.payment_methods, "method_supports": supports}
                     for name, supports in _METHODS.items()
                 ]
             case ["webhooks"]:
@@ -706,7 +719,7 @@ class FakeWooCommerce(FakeShop):
         if is_new and status == "completed":
             order |= self._date("completed")
         pays = status == "completed" or (status == "processing" and order["payment_method"] != "cod")
-        if pays and not order["date_paid"]:
+        if is_new and pays and not order["date_paid"]:
             order |= self._date("paid")
         left = _left_to_refund(order)
         if is_new and status == "refunded" and left > 0:

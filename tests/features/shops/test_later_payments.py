@@ -1,0 +1,143 @@
+"""Test that a shop's status is no evidence of a later payment, and that each real payment counts once."""
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.reports.sales import sales_rows
+from orderwright.domain.process.accounts.balance import balance
+from tests.kit.reports import ALL_DAYS, movements
+from tests.kit.shop.connected import STAFF
+
+only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+TOTAL = 2979
+CUP = 995
+TEA = 499
+
+
+@pytest.fixture
+def shop(connect_in_memory):
+    return connect_in_memory(settings=STAFF, pay_later_methods=["bacs", "bank deposit"])
+
+
+@pytest.fixture
+def invoice(shop, platform):
+    order = shop.fake.checkout({"CUP": 2, "TEA": 1}, paid=False)
+    if platform == "woocommerce":
+        shop.fake.set_status(order, "processing")
+    shop.settle()
+    return order
+
+
+def ship(shop, order):
+    shop.ship(order, tracking="1Z999")
+    shop.settle()
+    shop.advance(60)
+
+
+def record(shop, order, amount):
+    shop.execute(c.CollectPayment, order, how="elsewhere", amount=amount)
+
+
+def money(shop, order):
+    """Return the movements, the open amount and the money owed."""
+    shop.settle()
+    account = balance(shop.view(order))
+    return [net for (net,) in movements(shop.memory.store, "net")], account.awaited, account.owed
+
+
+def sales(shop):
+    return sum(row.total for row in sales_rows(shop.memory.store, ALL_DAYS)) * 100
+
+
+def test_an_invoice_is_open_until_staff_record_it_and_a_refund_lowers_it(shop, invoice):
+    ship(shop, invoice)
+    assert money(shop, invoice) == ([], TOTAL, 0)
+    shop.execute(c.RefundOrder, invoice, lines={1: 1})
+    assert money(shop, invoice) == ([], TOTAL - CUP, 0)
+    record(shop, invoice, TOTAL - CUP)
+    assert money(shop, invoice) == ([TOTAL - CUP], 0, 0)
+    assert (shop.items(), sales(shop)) == ([], TOTAL - CUP)
+
+
+@pytest.mark.parametrize("recorded", [0, 1000, TOTAL])
+def test_a_payment_that_the_shop_reports_counts_once(shop, invoice, platform, recorded):
+    ship(shop, invoice)
+    if recorded:
+        record(shop, invoice, recorded)
+    is_online = platform == "woocommerce"
+    (shop.fake.pay_by_card if is_online else shop.fake.pay)(invoice)
+    rows, awaited, owed = money(shop, invoice)
+    assert (sum(rows), awaited, owed) == (TOTAL, 0, 0)
+    assert [item.kind for item in shop.items()] == (["shop_change"] if recorded and is_online else [])
+
+
+@only_woocommerce
+@pytest.mark.parametrize("is_approved_here", [False, True])
+@pytest.mark.parametrize(
+    ("paid", "rows", "awaited"), [(0, [], TOTAL - CUP), (2000, [2000, -16], 0), (TOTAL, [TOTAL, -CUP], 0)]
+)
+def test_a_refund_in_the_shop_repays_only_what_was_paid(shop, invoice, is_approved_here, paid, rows, awaited):
+    ship(shop, invoice)
+    if paid:
+        record(shop, invoice, paid)
+    if is_approved_here:
+        shop.execute(c.RefundOrder, invoice, lines={1: 1})
+        shop.settle()
+    shop.fake.refund(invoice, {"CUP": 1}, manually=True)
+    assert money(shop, invoice) == (rows, awaited, 0)
+    assert sales(shop) == TOTAL - CUP
+
+
+@only_woocommerce
+def test_refunds_for_different_goods_on_both_sides_add_up(shop, invoice):
+    ship(shop, invoice)
+    shop.execute(c.RefundOrder, invoice, lines={1: 1})
+    shop.fake.refund(invoice, {"TEA": 1}, manually=True)
+    assert money(shop, invoice) == ([], TOTAL - CUP - TEA, 0)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("paid", [0, TOTAL])
+def test_a_refund_of_unshipped_goods_counts_once(shop, invoice, paid):
+    if paid:
+        record(shop, invoice, paid)
+    shop.fake.refund(invoice, {"CUP": 1}, manually=True)
+    assert money(shop, invoice) == (([TOTAL, -CUP], 0, 0) if paid else ([], TOTAL - CUP, 0))
+
+
+@pytest.mark.parametrize("paid", [0, 1000, TOTAL])
+def test_a_cancellation_in_the_shop_owes_what_was_recorded(shop, invoice, paid):
+    if paid:
+        record(shop, invoice, paid)
+    shop.fake.cancel(invoice)
+    assert money(shop, invoice) == ([paid] if paid else [], 0, paid)
+    shop.follow_advice(invoice, kinds={"money_owed"})
+    assert money(shop, invoice) == ([paid, -paid] if paid else [], 0, 0)
+
+
+@only_woocommerce
+def test_an_invoice_stays_open_when_its_method_is_no_longer_listed(shop, invoice):
+    shop.fake.orders[int(invoice)]["payment_method"] = "cheque"
+    ship(shop, invoice)
+    assert money(shop, invoice) == ([], TOTAL, 0)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("is_marked_paid", [False, True])
+def test_the_connectors_completion_is_no_payment_without_the_setting(connect_in_memory, is_marked_paid):
+    shop = connect_in_memory(settings=STAFF, ship_statuses=["processing", "on-hold"])
+    order = shop.order(paid=False)
+    if is_marked_paid:
+        shop.fake.pay(order)
+    ship(shop, order)
+    assert shop.fake.orders[int(order)]["date_paid"]
+    assert money(shop, order) == (([TOTAL], 0, 0) if is_marked_paid else ([], TOTAL, 0))
+
+
+def test_cash_on_delivery_counts_when_the_parcel_arrives(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, include_unpaid=True)
+    order = shop.order(method="cod")
+    ship(shop, order)
+    assert money(shop, order) == ([], TOTAL, 0)
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="delivered")
+    assert money(shop, order) == ([TOTAL], 0, 0)
