@@ -50,7 +50,12 @@ class RefundsResult:
 
     @classmethod
     def of(cls, read: ShopOrderRead) -> Self:
-        return cls(explained=read.explained, unrefundable=read.unrefundable, deleted_refunds=read.deleted_refunds, repaid=read.repaid)
+        return cls(
+            explained=read.explained,
+            unrefundable=read.unrefundable,
+            deleted_refunds=read.deleted_refunds,
+            repaid=read.repaid,
+        )
 
 
 def record_refunds(

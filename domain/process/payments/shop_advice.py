@@ -80,8 +80,15 @@ def repayment_advice(view: OrderView, *, by_choice: bool) -> str:
 
 
 def _paid_later_advice(view: OrderView) -> str:
+    is_delivered = any(parcel.delivered and parcel.warehouse() for parcel in view.fulfillments.values())
+    is_confirmed = is_delivered or view.process.receipts or view.returns.replacement_ids()
     if not view.process.shop.refunded:
-        return ""
+        if is_confirmed or not view.placed.cash_on_delivery:
+            return ""
+        return (
+            "If the customer has not paid, cancel the order in the shop and repay nothing. Otherwise repay it yourself, "
+            "then record it as settled."
+        )
     return Text(
         "The shop lists refunds of ",
         view.money(view.process.shop.refunded),

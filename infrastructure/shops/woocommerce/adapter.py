@@ -25,7 +25,7 @@ from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Kind, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
-from orderwright.infrastructure.shops.woocommerce.checks import enabled_methods, check_shop
+from orderwright.infrastructure.shops.woocommerce.checks import check_shop, enabled_methods
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
 from orderwright.infrastructure.shops.woocommerce.refunds import LAST_REQUEST, PaymentMethods, request_body
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data, note_text

@@ -73,12 +73,24 @@ def test_a_refused_parcel_is_no_sale_and_nothing_is_owed_for_it(shop, resolution
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
-def test_a_refund_in_the_shop_keeps_its_tax_after_a_partial_reshipment(shop):
+def test_a_refund_in_the_shop_repays_nothing_before_the_replacement_collects_its_cash(shop):
     order = shop.order(method="cod")
     shop.ship(order)
     shop.settle()
     shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned")
     shop.execute(c.ResolveParcel, order, lines={1: 1, 2: 1}, resolution="replace")
+    shop.fake.refund(order, {"TEA": 1})
+    shop.settle()
+    assert net_and_debts(shop) == (0, [])
+    assert "payment_check" in [item.kind for item in shop.items(order)]
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_refund_in_the_shop_keeps_its_tax(shop):
+    order = shop.order(method="cod")
+    shop.ship(order)
+    shop.settle()
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="delivered")
     shop.fake.refund(order, {"TEA": 1})
     shop.settle()
     [refund] = [row for row in sales_rows(shop.memory.store, ALL_DAYS) if row.type == "refund"]

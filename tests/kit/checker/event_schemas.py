@@ -706,7 +706,12 @@ SHAPES_2["CustomStepStarted"] = {**SHAPES["CustomStepStarted"], "texts?": "count
 SHAPES_3["PickStarted"] = {**SHAPES_2["PickStarted"], "texts?": "count"}
 SHAPES_4["ShopOrderRead"] = {**SHAPES_3["ShopOrderRead"], "texts?": [["nonblank"]]}
 SHAPES_5["ShopOrderRead"] = {**SHAPES_4["ShopOrderRead"], "payment_method?": "nonblank"}
-SHAPES_6["ShopOrderRead"] = {**SHAPES_5["ShopOrderRead"], "is_paid_later?": "flag", "is_payment_assumed?": "flag", "repaid?": "count"}
+SHAPES_6["ShopOrderRead"] = {
+    **SHAPES_5["ShopOrderRead"],
+    "is_paid_later?": "flag",
+    "is_payment_assumed?": "flag",
+    "repaid?": "count",
+}
 SHAPES_4["ShopConflictDetected"] = {
     **SHAPES_3["ShopConflictDetected"],
     "edit?": {**SHAPES_3["ShopConflictDetected"]["edit?"], "texts?": ["text or encrypted"]},

@@ -508,7 +508,12 @@ class FakeWooCommerce(FakeShop):
                 return {"code": "JP", "name": "Japan", "states": [{"code": "JP13", "name": "Tokyo"}]}
             case ["payment_gateways"]:
                 return [
-                    {"id": name, "title": _TITLES.get(name, ""), "enabled": name in self.payment_methods, "method_supports": supports}
+                    {
+                        "id": name,
+                        "title": _TITLES.get(name, ""),
+                        "enabled": name in self.payment_methods,
+                        "method_supports": supports,
+                    }
                     for name, supports in _METHODS.items()
                 ]
             case ["webhooks"]:

@@ -9,6 +9,7 @@ SCHEMAS_BY_MIGRATION = {
     122: 244,
     123: 245,
     125: 247,
+    126: 248,
 }
 """The number of event schemas that can be stored from each migration on. Never change a released migration's entry."""
 
