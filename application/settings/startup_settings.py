@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, TypeAdapter
 
 from orderwright.application.settings.durations import IN_DAYS, IN_SECONDS
 from orderwright.application.settings.shipping_settings import (
@@ -24,6 +24,7 @@ from orderwright.application.settings.shipping_settings import (
     token_setting,
 )
 from orderwright.application.settings.shop_settings import ShopName, ShopSettings, validate_prefixes
+from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.core.jobs import Step
@@ -86,6 +87,18 @@ def _validate_metrics_address(address: object) -> str:
     if address != "":
         parse_metrics_address(str(address))
     return str(address)
+
+
+def _parse_flag_or_countries(value: object) -> bool | tuple[str, ...]:
+    """Parse a boolean or country codes. The text `NO` is a boolean, so Norway alone is `NO,`."""
+    with suppress(ValueError):
+        return TypeAdapter(bool).validate_python(value)
+    codes = value.replace(",", " ").split() if isinstance(value, str) else value
+    if isinstance(codes, list | tuple):
+        if unknown := [str(code) for code in codes if str(code) not in COUNTRIES]:
+            raise ValueError(f"{unknown[0][:20]!a} is not true, false or an uppercase country code, such as DE")
+        return tuple(codes)
+    raise ValueError("must be true, false or a list of country codes")
 
 
 def _validate_warehouse_ids(warehouses: tuple[WarehouseSettings, ...]) -> tuple[WarehouseSettings, ...]:
@@ -385,9 +398,10 @@ class Settings(BaseModel):
         "4x6", description="size of outbound labels in inches; empty for the carrier's default"
     )
     easypost_label_format: Literal["PNG", "PDF", "ZPL"] = Field("PNG", description="file format of labels")
-    easypost_duties_paid: bool = Field(
+    easypost_duties_paid: Annotated[bool | tuple[Country, ...], BeforeValidator(_parse_flag_or_countries)] = Field(
         default=False,
-        description="buy outbound labels with customs data as duty-paid (DDP), so that you pay the import duties",
+        description="buy outbound labels with customs data as duty-paid (DDP), so that you pay the import duties; "
+        "true for all destinations, or a list of country codes",
     )
     easypost_timeout_s: CallSeconds = Field(30.0, description="timeout of one request to EasyPost")
     easypost_poll_s: Seconds = Field(

@@ -131,9 +131,11 @@ def policy(settings: Settings) -> Policy:
     payments = providers.payment_features(settings)
     provider = providers.selected("payment", settings)
     carrier = providers.selected("carrier", settings)
+    duty_paid = carrier.buys_duty_paid_labels(settings) if carrier else False
     return Policy(
         label_keys_expire=not (carrier and carrier.keeps_label_keys),
-        labels_are_duty_paid=carrier is not None and carrier.buys_duty_paid_labels(settings),
+        labels_are_duty_paid=duty_paid is True,
+        duty_paid_countries=() if isinstance(duty_paid, bool) else duty_paid,
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         reserve_paid_preorders=settings.reserve_paid_preorders,

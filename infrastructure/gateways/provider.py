@@ -126,7 +126,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     - `max_concurrency`: the ceiling for adaptive concurrency. Set it only if the adapter uses `ConnectionPool`.
     - `call_limit`: replaces the worker's general limits, for a provider that replies slowly.
     - `keeps_label_keys`: whether a label purchase can be repeated safely at any age, because its key never expires.
-    - `buys_duty_paid_labels`: whether the shop pays the import duties of every outbound label.
+    - `buys_duty_paid_labels`: whether the shop pays the import duties of outbound labels, or for which countries.
     - `alert_mailer`: builds the sender of alerts to staff, for an email provider that can send them.
     """
 
@@ -146,7 +146,7 @@ class ProviderDescription(Provider, frozen=True, kw_only=True):
     max_concurrency: int | None = None
     call_limit: Callable[[Settings], CallLimit] | None = None
     keeps_label_keys: bool = False
-    buys_duty_paid_labels: Callable[[Settings], bool] = lambda _settings: False
+    buys_duty_paid_labels: Callable[[Settings], bool | tuple[str, ...]] = lambda _settings: False
     payments: PaymentFeatures = PaymentFeatures()
     webhook_secret_setting: str = ""
     webhook_reader: Callable[[AdapterContext], WebhookReader] | None = None

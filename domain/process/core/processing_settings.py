@@ -34,7 +34,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `payment_answer`: how long the customer has to replace a declined payment, make a transfer or pay for an edit.
     - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
     - `reserve_paid_preorders`: a paid preorder reserves its stock from its order date.
-    - `labels_are_duty_paid`: the carrier adapter buys duty-paid (DDP) labels.
+    - `labels_are_duty_paid`: the carrier adapter buys duty-paid (DDP) labels for every destination.
+    - `duty_paid_countries`: the destinations for which it buys them otherwise.
     - `label_keys_expire`: whether `key_window` also applies to label purchases.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
       is a margin for latency and clock skew.
@@ -69,6 +70,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     key_window: timedelta = timedelta(hours=24)
     label_keys_expire: bool = True
     labels_are_duty_paid: bool = False
+    duty_paid_countries: tuple[str, ...] = ()
     authorization_life: timedelta = timedelta(days=7)
     authorization_margin: timedelta = timedelta(hours=1)
     hold_rule: Callable[[Order], Sequence[RuleHold]] | None = None

@@ -18,6 +18,7 @@ def hold_for_duties(view: OrderView, number: int, context: Context) -> Changes:
     """Return the holds that must precede the parcel's label or pick: one for each parcel that has not had its own."""
     if not has_paid_duties(view.placed):
         return ()
+    is_duty_paid = context.policy.labels_are_duty_paid or view.placed.country in context.policy.duty_paid_countries
     earlier = {hold.name for hold in view.order.all_holds}
     undecided = [
         other
@@ -25,7 +26,7 @@ def hold_for_duties(view: OrderView, number: int, context: Context) -> Changes:
         if parcel.warehouse()
         and not (parcel.is_pickup() or parcel.open)
         and _hold_name(other) not in earlier
-        and (parcel.buys_label() or not context.policy.labels_are_duty_paid)
+        and (parcel.buys_label() or not is_duty_paid)
     ]
     if number not in undecided:
         return ()

@@ -58,7 +58,7 @@ class EasyPostCarrier:
     rates: RateRules
     label_format: str
     label_size: str
-    duties_paid: bool
+    duties_paid: bool | tuple[str, ...]
     poll_schedule: PollSchedule
 
     def mode(self) -> str:

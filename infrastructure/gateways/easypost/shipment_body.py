@@ -28,7 +28,7 @@ def enters_eu(request: BuyLabel) -> bool:
 
 
 def shipment_body(
-    request: BuyLabel, sender: ShipFrom, label_format: str, label_size: str, *, duties_paid: bool
+    request: BuyLabel, sender: ShipFrom, label_format: str, label_size: str, *, duties_paid: bool | tuple[str, ...]
 ) -> dict[str, object]:
     """Build the body. For a return label, EasyPost swaps the addresses itself."""
     person = require_decrypted(request.person)
@@ -58,7 +58,8 @@ def shipment_body(
     )
     if request.needs_customs() or (is_known and sender.address.country != person.ship_to.country):
         shipment["customs_info"] = _customs_info(request, sender)
-        if duties_paid and not request.is_return:  # the sender of a return is the customer
+        is_duty_paid = duties_paid if isinstance(duties_paid, bool) else person.ship_to.country in duties_paid
+        if is_duty_paid and not request.is_return:  # the sender of a return is the customer
             options["incoterm"] = "DDP"
         if sender.tax_ids and not request.is_return:
             shipment["tax_identifiers"] = [

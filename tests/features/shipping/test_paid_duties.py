@@ -5,13 +5,15 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.settings.loader import load
+from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import Fee, Service
 from orderwright.domain.order.editing import Swap
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
-from orderwright.domain.values import Money
+from orderwright.domain.values import Address, Money
 from tests.kit.orders import an_order
 from tests.kit.shop.shop import Shop
 
@@ -94,6 +96,35 @@ def test_a_parcel_that_gets_a_duty_paid_label_is_not_held():
         shop.submit(duties_paid=True)
         assert (holds(shop), labels(shop)) == ([], [1])
         assert shop.view("o1").fulfillments[1].picking
+
+
+def test_a_parcel_to_a_country_that_is_not_listed_is_held():
+    with closing(Shop(Policy(sender="person", duty_paid_countries=("CA",)))) as shop:
+        shop.fill(cup=3, pot=1)
+        shop.submit(duties_paid=True)
+        assert (holds(shop), labels(shop)) == (["duties-1"], [0])
+
+
+def test_a_parcel_to_a_listed_country_is_held_only_after_its_address_changes_to_another():
+    brazil = Address(name="Test Customer", street="1 Test Street", city="Recife", postal_code="50010-000", country="BR")
+    with closing(Shop(Policy(sender="person", duty_paid_countries=(an_order().country,)))) as shop:
+        shop.fill(cup=3, pot=1)
+        shop.submit(duties_paid=True)
+        assert (holds(shop), labels(shop)) == ([], [1])
+        shop.do(c.ChangeAddress("o1", address=brazil))
+        assert (holds(shop), labels(shop)) == (["duties-1"], [1])
+
+
+@pytest.mark.parametrize(("text", "value"), [("true", True), ("NO", False), ("NO,", ("NO",)), ("DE, FR", ("DE", "FR"))])
+def test_the_setting_is_a_boolean_or_a_list_of_countries(text, value):
+    settings, _ = load(environment={"ORDERWRIGHT_EASYPOST_DUTIES_PAID": text})
+    assert settings.easypost_duties_paid == value
+
+
+@pytest.mark.parametrize("value", ["EU", ["DE", "UK"], [["DE"]], 7])
+def test_the_setting_refuses_an_unknown_country(value):
+    with pytest.raises(Misconfigured, match="easypost_duties_paid"):
+        load({"easypost_duties_paid": value}, environment={})
 
 
 @pytest.mark.parametrize("duty_paid", [False, True])

@@ -48,6 +48,13 @@ STRIPE_POLICY = {
             {"carrier": ServiceLimit(threads=16, timeout_s=185)},
         ),
         (
+            {"carrier_service": "easypost", "easypost_duties_paid": ["DE", "FR"]},
+            {"label_keys_expire": False, "duty_paid_countries": ("DE", "FR")},
+            15,
+            15,
+            {"carrier": ServiceLimit(threads=16, timeout_s=185)},
+        ),
+        (
             {"carrier_service": "easypost"},
             {"label_keys_expire": False},
             15,
