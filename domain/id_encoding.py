@@ -5,6 +5,7 @@ Internal code uses only encoded IDs. Encode an ID when it enters the system, and
 
 import re
 import shlex
+from unicodedata import name as character_name
 from unicodedata import normalize
 
 from orderwright.domain.errors import CommandRefused
@@ -27,7 +28,16 @@ def validate_id(text: str, field: str = "key") -> str:
         key = normalize("NFC", text)
         if 0 < len(key) <= MAX_ID_LENGTH and key.isprintable() and key.strip() == key:
             return key
-    raise CommandRefused(ID_RULE, field=field)
+    raise CommandRefused(ID_RULE + describe_unprintable(text[: 4 * MAX_ID_LENGTH]), field=field)
+
+
+def describe_unprintable(text: str) -> str:
+    """Return a suffix for an error message that names the first unprintable character, such as a no-break space."""
+    for character in text:
+        if not character.isprintable():
+            description = f"U+{ord(character):04X} {character_name(character, '')}"
+            return f" (contains {description.strip()})"
+    return ""
 
 
 def encode_id(text: str) -> str:

@@ -35,7 +35,7 @@ def read_bundles(path: Path) -> tuple[dict[str, list[BundleComponent]], list[str
 def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleComponent]]:
     seen = defaultdict[str, set[str]](set)
     ignored = set[str]()
-    for location, cells, unrecognized, _ in rows:
+    for location, cells, unrecognized, raw, _ in rows:
         if empty := [name for name in ("bundle", "component", "quantity") if not cells[name]]:
             raise CommandRefused(
                 f"{empty[0]} is empty; enter a value in every row, and remove any totals and footnotes. If the "
@@ -45,8 +45,8 @@ def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleCompo
         for name in (name for name in unrecognized if name not in ignored):
             ignored.add(name)
             table.warn(f"the column {name[:40]!r} was ignored; the optional columns are `price_weight` and `name`")
-        bundle = decode_id(parse_id(cells["bundle"], "bundle", location))
-        sku = decode_id(parse_id(cells["component"], "component", location))
+        bundle = decode_id(parse_id(raw["bundle"], "bundle", location))
+        sku = decode_id(parse_id(raw["component"], "component", location))
         if sku in seen[bundle]:
             raise CommandRefused(
                 f"{sku} is listed twice for {bundle}; list it once, with its total quantity", field=location

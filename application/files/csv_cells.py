@@ -1,7 +1,8 @@
-"""Parse the quantities and IDs in the cells of a table, as spreadsheets write them."""
+"""Clean the cells of every kind of table, and parse their quantities and IDs, as spreadsheets write them."""
 
 import re
 
+from orderwright.application.files.csv_export import unescape_formula
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 
@@ -16,6 +17,45 @@ _GROUPED_INTEGER = re.compile(
 _AMBIGUOUS_NUMBER = re.compile(r"[+-]?[0-9]{1,3}([.,])[0-9]{3}")
 _SCIENTIFIC_NOTATION = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
 _WORDS = re.compile(r"(?![OoIl]+$)[^\W\d_][^\d,;|\t\0]*|[-\u2013\u2014\u221e]+")  # "lO" is a mistyped 10
+_MARKED_NUMBER = re.compile(r"'([-+=@].*|[0-9][0-9.,]*)", re.DOTALL)
+_ORDER_PLACEHOLDERS = frozenset({"N/A", "#N/A", "NULL", "NaN", "\\N"})
+_ERROR_VALUE = re.compile(  # in English, German, French, Spanish, Italian and Dutch
+    r"#(N/[ABD]|NV|¿?(NAME|NOM|NOMBRE|NOME|NAAM)\?|¡?(REF|VALUE|DIV/0|NUM|NULL|SPILL|CALC|FIELD|BLOCKED|ERROR"
+    r"|BEZUG|WERT|ZAHL|ÜBERLAUF|VALEUR|NOMBRE|NUL|VALOR|NULO|RIF|VALORE|VERW|WAARDE|GETAL|DEEL/0)!)"
+    r"|(Err|Fehler):5[0-9]{2}"
+)
+
+
+def clean_cell(cell: str, *, is_escaped: bool = False) -> str:
+    """Remove the marker that keeps `="007"`, `'007` or `'-A` as text in a spreadsheet.
+
+    Any other leading apostrophe may belong to the value, as in the SKU `'90s-TEE`. It is removed only with `is_escaped`.
+    """
+    if cell.startswith('="') and cell.endswith('"'):
+        return cell[2:-1]
+    if "'" not in cell:
+        return cell
+    if (unescaped := unescape_formula(cell)) != cell:
+        return unescaped
+    return cell.removeprefix("'") if is_escaped or _MARKED_NUMBER.fullmatch(cell) else cell
+
+
+def clean_order_cell(cell: str) -> str:
+    """Clean a cell of an order export. These write `NULL` for no value, and escape postal codes such as `'1012 AB`."""
+    return "" if cell in _ORDER_PLACEHOLDERS else clean_cell(cell, is_escaped=cell[1:2].isdigit())
+
+
+def describe_error_value(cell: str) -> str:
+    """Return the problem if the cell holds the result of a failed formula, such as `#REF!`, or else an empty string."""
+    if not _ERROR_VALUE.fullmatch(cell):
+        return ""
+    return f"has the spreadsheet error {cell}; correct the cell's formula, or enter its value"
+
+
+def refuse_error_value(cell: str, field: str) -> None:
+    """Raise `CommandRefused` if the cell holds the result of a failed formula."""
+    if problem := describe_error_value(cell):
+        raise CommandRefused(problem, field=field)
 
 
 def states_no_quantity(text: str) -> bool:
@@ -50,8 +90,10 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
     return units
 
 
-def parse_id(text: str, name: str, location: str) -> str:
-    """Return the encoded ID in a cell. Raise `CommandRefused` if it is invalid or a spreadsheet has rounded it."""
+def parse_id(text: str, name: str, location: str, *, is_escaped: bool = False) -> str:
+    """Return the encoded ID in a raw cell. Raise `CommandRefused` if it is invalid or a spreadsheet has damaged it."""
+    field = f"{location}: {name}"
+    refuse_error_value(text, field)
     if _SCIENTIFIC_NOTATION.fullmatch(text):
         raise CommandRefused(
             f"the {name} was shortened by a spreadsheet to scientific notation; format the column as text "
@@ -63,6 +105,4 @@ def parse_id(text: str, name: str, location: str) -> str:
             f"a spreadsheet turned the {name} into a date; format the column as text and enter the value again",
             field=location,
         )
-    if text.startswith('="') and text.endswith('"'):  # exports write ="007" to keep leading zeros in Excel
-        text = text[2:-1]
-    return id_encoding.encode_id(id_encoding.validate_id(text, f"{location}: {name}"))
+    return id_encoding.encode_id(id_encoding.validate_id(clean_cell(text, is_escaped=is_escaped), field))

@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from orderwright.application.files.csv_cells import TOTAL
+from orderwright.application.files.csv_cells import TOTAL, clean_cell
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError, strip_invisible
 from orderwright.application.files.xlsx_reader import FORMATTED, UNCALCULATED, table_lines
 from orderwright.domain.errors import CommandRefused
@@ -76,13 +76,17 @@ class Column:
         return indexes[:1] if self.takes_first else indexes
 
 
-@redact_repr("cells")
+@redact_repr("cells", "raw")
 class Row(NamedTuple):
-    """A data row. `cells` has every requested column; `unrecognized` names the other columns that hold a value."""
+    """A data row. `cells` has every requested column; `unrecognized` names the other columns that hold a value.
+
+    `raw` has the cells before `clean_cell`. Checks for damage use it, because a spreadsheet leaves marked text intact.
+    """
 
     location: str
     cells: Mapping[str, str]
     unrecognized: Sequence[str]
+    raw: Mapping[str, str]
     starts_with_total: bool = False  # its first cell is a word such as "Total"
 
 
@@ -173,9 +177,10 @@ class Table:
                         if index not in has_decimals:
                             has_decimals[index] = self._has_three_decimals(index)
                         cells[index] = cells[index][:-4] if has_decimals[index] else cells[index]
-                values = absent | {name: cells[index] for name, index in header.indexes.items()}
+                raw = absent | {name: cells[index] for name, index in header.indexes.items()}
+                values = {name: clean_cell(cell) for name, cell in raw.items()}
                 unrecognized = [name for index, name in others if cells[index]]
-                yield Row(self._at(line), values, unrecognized, bool(TOTAL.fullmatch(cells[0])))
+                yield Row(self._at(line), values, unrecognized, raw, bool(TOTAL.fullmatch(cells[0])))
 
     def _has_three_decimals(self, index: int) -> bool:
         """Return whether all numbers in a column end in `.000` or `,000`, and these are known to be decimals.

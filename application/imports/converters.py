@@ -5,11 +5,12 @@ from typing import Any
 
 import orjson
 
+from orderwright.application.files.csv_cells import clean_order_cell
 from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.imports.json_file import unwrap_orders
 from orderwright.application.imports.mapping import builtin_mapping
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
-from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
+from orderwright.application.imports.order_from_rows import Layout, TableOrder
 from orderwright.application.imports.shopify_graphql import shopify_order
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import WooCommerceOrder
@@ -156,5 +157,5 @@ def _table_order(shop: str, rows: list[Mapping[str, str]]) -> TableOrder:
     if missing := [column.name for column in mapping.columns() if column.required and column.name not in indexes]:
         raise unreadable(f"lacks the columns {', '.join(missing)}")
     return TableOrder(
-        Layout(mapping, indexes), [[unescape(str(row[name]).strip()) for name in rows[0]] for row in rows]
+        Layout(mapping, indexes), [[clean_order_cell(str(row[name]).strip()) for name in rows[0]] for row in rows]
     )

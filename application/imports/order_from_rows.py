@@ -8,6 +8,7 @@ from typing import Any
 from unicodedata import normalize
 
 from orderwright.application.amounts import parse_spreadsheet_amount
+from orderwright.application.files.csv_cells import refuse_error_value
 from orderwright.application.imports import value_parsers
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
@@ -17,7 +18,6 @@ from orderwright.domain.errors import CommandRefused
 
 Cells = Sequence[str]
 
-_ESCAPED = re.compile(r"""'([-+=@0-9].*)|="(.*)"|#?N/A|NULL|NaN|\\N""", re.DOTALL)
 _INTACT_ID = re.compile(r"[\w/:-]{1,64}(?<!00000)")  # a spreadsheet keeps six digits of a long number
 _OTHER_STATUSES = {
     **dict.fromkeys(("cancelled", "canceled", "storniert"), SkipReason.CANCELLED),
@@ -34,12 +34,6 @@ _PERCENTAGE = re.compile(r"(?<![0-9.,])([0-9]{1,2}(?:[.,][0-9]{1,6})?) ?%")
 _WINDOWS_1252_COUNTRIES = re.compile(
     "A[DRTU]|B[EOR]|C[AHLOR]|D[EKO]|E[CS]|F[IOR]|G[BT]|I[EST]|L[IU]|M[CX]|N[LOZ]|P[AERTY]|SE|U[SY]|ZA"
 )
-
-
-def unescape(cell: str) -> str:
-    """Remove the markers that keep `'007` or `="007"` as text in a spreadsheet, and placeholders such as `NULL`."""
-    match = _ESCAPED.fullmatch(cell)
-    return (match[1] or match[2] or "") if match else cell
 
 
 class Layout:
@@ -139,6 +133,9 @@ class TableOrder(ExportedOrder):
                 "differ for each item in an order, map this column in the [line] section of the mapping file",
                 field=layout.names[self._conflict],
             )
+        for columns in layout.ship_to.values():
+            for index in columns:
+                refuse_error_value(self._order[index], layout.names[index])
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
             self._check_encoding(ship_to)
@@ -264,6 +261,9 @@ class TableOrder(ExportedOrder):
                 "correct the order's lines and amounts",
                 field=names["fulfillment_status"][0],
             )
+        refuse_error_value(cells.get("text", ""), "text")
+        if not cells.get("sku"):  # the name may become the SKU
+            refuse_error_value(cells.get("name", ""), "name")
         return ExportedLine(
             sku=value_parsers.check_id(cells.get("sku", ""), "sku"),
             name=cells.get("name", ""),

@@ -7,6 +7,7 @@ from io import StringIO
 
 import orjson
 
+from orderwright.application.files.csv_cells import clean_order_cell
 from orderwright.application.files.csv_export import escape_formula
 from orderwright.application.files.csv_reader import Table
 from orderwright.application.files.text_files import TextLines
@@ -15,7 +16,7 @@ from orderwright.application.imports.draft_mapping import looks_like_rates
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert
 from orderwright.application.imports.order_file import OrderFile, RecordGroups
-from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
+from orderwright.application.imports.order_from_rows import Layout, TableOrder
 from orderwright.application.intake.submit_report import RejectedLine
 
 REASON_COLUMN = "Rejection reason"
@@ -55,7 +56,7 @@ class TableFile(OrderFile):
     def convert(self, record: bytes) -> ShopOrder:
         rows = orjson.loads(record)
         if any(map(record.__contains__, _ESCAPE_MARKERS)):
-            rows = [[unescape(cell) if cell and cell[0] in "'=#N\\" else cell for cell in row] for row in rows]
+            rows = [[clean_order_cell(cell) if cell and cell[0] in "'=#N\\" else cell for cell in row] for row in rows]
         return convert(TableOrder(self._layout, rows, encoding_guessed=self._text.was_guessed), self._options)
 
     def rejects_header(self) -> bytes:
@@ -104,7 +105,7 @@ class TableFile(OrderFile):
                 table.warn(f"line {line} has no product and was skipped as a total or footnote")
                 continue
             if order_id or any(self._layout.conflicts(i, above, cells) for i in self._layout.order_columns):
-                key, above = unescape(order_id) or f"\n{line}", cells
+                key, above = clean_order_cell(order_id) or f"\n{line}", cells
             yield key, line, orjson.dumps(cells)
 
     def _csv(self, rows: list[list[str]], last_cell: str) -> bytes:

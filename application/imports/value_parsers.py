@@ -18,6 +18,7 @@ from orderwright.application.amounts import (
     parse_spreadsheet_amount,
     possible_numbers,
 )
+from orderwright.application.files.csv_cells import refuse_error_value
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
@@ -59,6 +60,7 @@ def parse_boolean(text: str, field: str) -> bool:
 
 def check_id(text: str, field: str) -> str:
     """Reject an ID that a spreadsheet has rewritten, because it would name another order or product."""
+    refuse_error_value(text, field)
     if text[:1].isdigit() and (SCIENTIFIC_NOTATION.fullmatch(text) or _FORMATTED_ID.fullmatch(text)):
         advice = (
             "submit the original export from the shop. If you edit the export in a spreadsheet, load this "

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, parse_id, parse_units
+from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, describe_error_value, parse_id, parse_units
 from orderwright.application.files.csv_reader import Column, Row, Table, normalize_header
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.redaction import redact_repr
 
@@ -25,13 +26,17 @@ _ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|
 @redact_repr("note")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cancellation:
-    """A request to cancel the given units of an order, or all open units if `lines` is empty."""
+    """A request to cancel the given units of an order, or all open units if `lines` is empty.
+
+    A row with a `problem` names no order, and is rejected without affecting the others.
+    """
 
     location: str
     order_id: str
     lines: Sequence[tuple[int, int]]
     reason: CancelReason | None
     note: str
+    problem: str = ""
 
 
 def read_cancellations(
@@ -47,8 +52,9 @@ def read_cancellations(
     table = Table(path, (*named, *others))
     by_order: dict[str, Cancellation] = {}
     for row in table.read(lambda rows: _parse_cancellations(table, rows)):
-        first = by_order.get(row.order_id)
-        by_order[row.order_id] = _merge(first, row) if first else row
+        key = row.location if row.problem else row.order_id
+        first = by_order.get(key)
+        by_order[key] = _merge(first, row) if first else row
     return list(by_order.values()), table.warnings
 
 
@@ -57,12 +63,15 @@ def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancella
         if TOTAL.fullmatch(row.cells["order_id"]):
             table.warn(f"{row.location} was skipped as a totals row")
             continue
+        cell = row.raw["order_id"]
+        problem = describe_error_value(cell)
         yield Cancellation(
             location=row.location,
-            order_id=parse_id(row.cells["order_id"], "order_id", row.location),
+            order_id=encode_id(cell) if problem else parse_id(cell, "order_id", row.location),
             lines=_lines(row),
             reason=_reason(row.cells["reason"], row.location),
             note=row.cells["note"],
+            problem=problem,
         )
 
 

@@ -11,8 +11,15 @@ from dataclasses import replace
 from pathlib import Path
 from unicodedata import normalize
 
-from orderwright.application.files.csv_cells import DATE_CELL, TOTAL, parse_id, parse_units
-from orderwright.application.files.csv_export import unescape_formula
+from orderwright.application.files.csv_cells import (
+    DATE_CELL,
+    TOTAL,
+    clean_cell,
+    describe_error_value,
+    parse_id,
+    parse_units,
+    refuse_error_value,
+)
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.files.text_files import MemoryFile
 from orderwright.application.shipping.batch_shipping import MAX_SHIPMENTS, Shipment
@@ -87,7 +94,7 @@ def read_shipments(
     has_two_ids = indexes.get("reference") not in {None, indexes["order_id"]}
     shipments = []
     for row in rows:
-        reference = _unescaped(row.cells["reference"])
+        reference = row.cells["reference"]
         is_relevant = has_two_ids and (not order.header or parse_reference(reference) is not None)
         shipments.append(_shipment(row, carrier, is_order, reference_text=reference if is_relevant else ""))
     return shipments, table.warnings
@@ -125,7 +132,7 @@ def _is_void(row: Row) -> bool:
 def _shipment(row: Row, carrier: str, is_order: Callable[[str], bool], *, reference_text: str) -> Shipment:
     location = row.location
     cells = row.cells
-    order_text = _unescaped(cells["order_id"])
+    order_text = cells["order_id"]
     if not (order_text or parse_reference(reference_text)):
         return Shipment(order_id="", location=location, problem=_NO_ORDER)
     if cells["quantity"]:
@@ -134,10 +141,12 @@ def _shipment(row: Row, carrier: str, is_order: Callable[[str], bool], *, refere
             "column. Report a partial shipment with `orderwright parcels shipped ORDER --line`",
             field=location,
         )
+    for name in ("tracking", "carrier"):
+        refuse_error_value(row.raw[name], f"{location}: {name}")
     shipment = Shipment(
         order_id="",
         parcel=_parcel(cells["parcel"], location),
-        tracking=_tracking(cells["tracking"], location),
+        tracking=_tracking(row.raw["tracking"], location),
         carrier=cells["carrier"] or carrier,
         location=location,
     )
@@ -150,9 +159,10 @@ def _shipment(row: Row, carrier: str, is_order: Callable[[str], bool], *, refere
         return by_reference if by_order else replace(by_reference, other_id=order_text)
     if by_order:
         return by_order
-    if not order_text or _is_too_long(order_text):  # such as a remark
-        return replace(shipment, problem=_NO_ORDER)
-    order_id = decode_id(parse_id(cells["order_id"], "order_id", location))
+    error = describe_error_value(row.raw["order_id"])
+    if error or not order_text or _is_too_long(order_text):  # a long text may be a remark
+        return replace(shipment, problem=f"the order cell {error}" if error else _NO_ORDER)
+    order_id = decode_id(parse_id(row.raw["order_id"], "order_id", location))
     return replace(shipment, order_id=order_id, may_be_shop_number=True, other_id=reference_text)
 
 
@@ -183,10 +193,6 @@ def _is_too_long(text: str) -> bool:
     return len(normalize("NFC", text[: 4 * MAX_ID_LENGTH + 1])) > MAX_ID_LENGTH
 
 
-def _unescaped(cell: str) -> str:
-    return cell[2:-1] if cell.startswith('="') and cell.endswith('"') else unescape_formula(cell)
-
-
 def _parcel(text: str, location: str) -> int | None:
     if text and not parse_units(text, "parcel", location):
         raise CommandRefused("parcel numbers start at 1", field=location)
@@ -205,8 +211,6 @@ def _tracking(text: str, location: str) -> str:
             "the tracking cell has a line break or a tab, so it may hold several values; keep one tracking number",
             field=location,
         )
-    # Exports write ="007" or '007 to keep a spreadsheet from reading a number.
-    text = text[2:-1] if text.startswith('="') and text.endswith('"') else text.removeprefix("'")
-    text = " ".join(text.split())
+    text = " ".join(clean_cell(text, is_escaped=True).split())
     has_thousands_separators = re.fullmatch(r"[0-9]{1,3}( [0-9]{3}){4,}", text)
     return text.replace(" ", "") if has_thousands_separators else text

@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from orderwright.application.files.csv_cells import TOTAL, parse_id, parse_units, states_no_quantity
+from orderwright.application.files.csv_cells import TOTAL, clean_cell, parse_id, parse_units, states_no_quantity
 from orderwright.application.files.csv_reader import (
     Column,
     Row,
@@ -130,24 +130,28 @@ class CountFile:
         products = [record.cells[layout.sku] for record in records if record.cells[layout.quantities[-1]]]
         has_names = normalize_header(layout.sku) == "product" and any(" " in text or "[" in text for text in products)
         for record in records:
-            sku = record.cells[layout.sku].removeprefix("'")  # exports escape cells that a spreadsheet would change
+            cell = record.raw[layout.sku]
+            sku = clean_cell(cell, is_escaped=True)  # exports escape cells that a spreadsheet would change
             if has_names:  # Odoo writes only the name of a product that has no SKU
                 match = _ODOO_PRODUCT.match(sku)
-                sku = match[1] if match else ""
+                cell = sku = match[1] if match else ""
             for place, quantity in _quantities_by_place(layout, record).items():
                 reason = _why_no_stock(sku, record.cells[layout.product_type])
                 if not reason and states_no_quantity(quantity):
                     reason = describe_no_quantity(quantity)
                     if quantity and not layout.is_shop:  # the sum of the SKU's other rows would be too low
-                        yield StockRow(record.location, place, parse_id(sku, "sku", record.location), 0, {}, reason)
+                        encoded = parse_id(cell, "sku", record.location, is_escaped=True)
+                        yield StockRow(record.location, place, encoded, 0, {}, reason)
                         continue
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     table.skip(record.location, f"{subject} {reason}")
                     continue
                 name = f"the column {place[:40]!r}" if layout.has_location_columns else "the quantity"
-                units = parse_units(quantity.removeprefix("'"), name, record.location, signed=True)
-                yield StockRow(record.location, place, parse_id(sku, "sku", record.location), units, {})
+                units = parse_units(quantity, name, record.location, signed=True)
+                yield StockRow(
+                    record.location, place, parse_id(cell, "sku", record.location, is_escaped=True), units, {}
+                )
         self.warnings += table.warnings
 
     def _select(self, rows: Sequence[StockRow]) -> list[StockRow]:

@@ -8,7 +8,14 @@ from pathlib import Path
 from textwrap import dedent
 from typing import NamedTuple
 
-from orderwright.application.files.csv_cells import QUANTITY_HEADERS, TOTAL, parse_id, parse_units, states_no_quantity
+from orderwright.application.files.csv_cells import (
+    QUANTITY_HEADERS,
+    TOTAL,
+    describe_error_value,
+    parse_id,
+    parse_units,
+    states_no_quantity,
+)
 from orderwright.application.files.csv_reader import Column, Header, Row, Table, header_candidates, normalize_header
 from orderwright.application.files.text_files import MemoryFile, TextLines
 from orderwright.domain.errors import CommandRefused
@@ -96,7 +103,7 @@ class StockTable:
         count = total = 0
         self.rows_without_sku = 0
         has_only_flags = True
-        for location, cells, unrecognized, starts_with_total in rows:
+        for location, cells, unrecognized, raw, starts_with_total in rows:
             warehouse = cells["warehouse"]
             sku = cells[SKU.name]
             quantity = cells[self.column]
@@ -124,7 +131,7 @@ class StockTable:
                 continue
             if self.allows_empty and states_no_quantity(quantity) and not _DELIMITER.search(sku):
                 yield StockRow(
-                    location, warehouse, parse_id(sku, "sku", location), 0, {}, describe_no_quantity(quantity)
+                    location, warehouse, parse_id(raw[SKU.name], "sku", location), 0, {}, describe_no_quantity(quantity)
                 )
                 continue
             units = parse_units(quantity, "quantity", location, signed=self.signed)
@@ -136,7 +143,7 @@ class StockTable:
                 raise CommandRefused("this looks like a totals row; remove it", field=location)
             count, total = count + 1, total + units
             extra = {column.name: cells[column.name] for column in self.extra_columns}
-            yield StockRow(location, warehouse, parse_id(sku, "sku", location), units, extra)
+            yield StockRow(location, warehouse, parse_id(raw[SKU.name], "sku", location), units, extra)
         if count and has_only_flags:
             self._refuse_flag_column(table.header)
 
@@ -194,7 +201,8 @@ def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:
 
 def product_names(rows: Iterable[StockRow]) -> dict[str, str]:
     """Return the names in the column `NAME`, by decoded SKU."""
-    return {decode_id(row.sku): name for row in rows if (name := row.extra.get(NAME.name))}
+    names = [(decode_id(row.sku), row.extra.get(NAME.name)) for row in rows]
+    return {sku: name for sku, name in names if name and not describe_error_value(name)}
 
 
 def describe_no_quantity(cell: str) -> str:

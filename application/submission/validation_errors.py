@@ -121,8 +121,11 @@ def _translate(error: Mapping[str, Any]) -> FieldError:
     if kind in {"timestamp", "unknown_currency", "unknown_country"}:
         return FieldError(field=pointer(path), reason=error["msg"])
     context = error.get("ctx", {})
-    if kind in {"string_pattern_mismatch", "key"}:
-        rule = id_encoding.ID_RULE if kind == "key" else _PATTERN_MESSAGES[context["pattern"]]
+    if kind == "key":
+        reason = id_encoding.ID_RULE + id_encoding.describe_unprintable(error["input"][:MAX_INSPECTED])
+        return FieldError(field=pointer(path), reason=reason)
+    if kind == "string_pattern_mismatch":
+        rule = _PATTERN_MESSAGES[context["pattern"]]
         return FieldError(field=pointer(path), reason=rule + _invisible_character(error["input"]))
     return FieldError(field=pointer(path), reason=_MESSAGES.get(kind, "is not valid").format(**context))
 
@@ -131,7 +134,7 @@ def _invisible_character(text: str) -> str:
     """Name the first character that the sender cannot see, apart from spaces and joiners."""
     for character in text[:MAX_INSPECTED]:
         if category(character).startswith("C") and character not in "\u200c\u200d":
-            return f" (contains U+{ord(character):04X})"
+            return id_encoding.describe_unprintable(character)
     return ""
 
 

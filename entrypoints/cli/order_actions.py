@@ -418,6 +418,8 @@ def _cancel_rows(cli: Cli, rows: list[Cancellation], reason: CancelReason, note:
     with cli.runtime() as runtime:
 
         def cancel_row(row: Cancellation) -> "CommandResult":
+            if row.problem:
+                raise CommandRefused(f"the order cell {row.problem}", code="not_found")
             request = CancelOrder(
                 decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
             )

@@ -128,14 +128,15 @@ def test_bulk_csv_commands_are_idempotent(program: Program, tmp_path: Path) -> N
     )
     assert "already done" in program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1").err
     (tmp_path / "cancel.csv").write_text(
-        "order_id,line,quantity,note\nA-1,,,\nA-2,1,1,one too many\nA-2,2,1,\nA-9,,,\n"
+        "order_id,line,quantity,note\nA-1,,,\nA-2,1,1,one too many\nA-2,2,1,\nA-9,,,\n#N/A,,,\n"
     )
     assert program.call("orders", "cancel", "--file", "cancel.csv").code == 2
     command = ("orders", "cancel", "--file", "cancel.csv", "--reason", "customer", "--command-id", "credit-1")
     cancelled = program.call(*command)
-    assert (cancelled.code, "2 of 3 cancellations requested" in cancelled.err) == (4, True)
+    assert (cancelled.code, "2 of 4 cancellations requested" in cancelled.err) == (4, True)
     assert program.call(*command).err.count("already done") == 2
     assert "cancel.csv line 5: A-9: there is no order A-9" in cancelled.err
+    assert "cancel.csv line 6: #N/A: the order cell has the spreadsheet error" in cancelled.err
     assert [event["type"] for event in order(program, "A-2")["events"]] == ["OrderPlaced", "CancellationRequested"]
 
 

@@ -1,0 +1,103 @@
+"""Every kind of file removes the same text markers, and names the row and the cause of a damaged cell."""
+
+import pytest
+
+from orderwright.application.bundles.csv_file import read_bundles
+from orderwright.application.orders.cancellation_csv import read_cancellations
+from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.application.stock.count_file import CountFile
+from orderwright.application.stock.stock_csv import NAME, StockTable, product_names
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from tests.kit.imports.exports import read, shopify_rows, write_rows
+
+
+def counted_sku(path):
+    return next(iter(CountFile(path=path, warehouse="MAIN"))).sku
+
+
+FILES = {
+    "count": ("sku,quantity\n{},7\n", counted_sku),
+    "export": ("ID,Type,SKU,Stock\n1,simple,{},7\n", counted_sku),
+    "delivery": ("warehouse,sku,quantity\nMAIN,{},7\n", lambda path: next(iter(StockTable(path, "quantity"))).sku),
+    "bundle": ("bundle,component,quantity\n{},CUP,2\n", lambda path: next(iter(read_bundles(path)[0]))),
+    "cancellation": ("order_id\n{}\n", lambda path: read_cancellations(path)[0][0].order_id),
+    "shipment": ("order_id,tracking\n{},T1\n", lambda path: read_shipments(path)[0][0].order_id),
+    "tracking": ("order_id,tracking\nA,{}\n", lambda path: read_shipments(path)[0][0].tracking),
+    "carrier": ("order_id,tracking,carrier\nA,T1,{}\n", lambda path: read_shipments(path)[0][0].carrier),
+}
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "file.csv"
+
+
+def value_of(path, kind, cell):
+    template, reader = FILES[kind]
+    path.write_text(template.format(cell), encoding="utf-8")
+    return decode_id(reader(path))
+
+
+@pytest.mark.parametrize("kind", FILES)
+@pytest.mark.parametrize(
+    ("cell", "value"),
+    [('="007"', "007"), ("'007", "007"), ("'-A", "-A"), ('="1E+5"', "1E+5"), ('="#REF!"', "#REF!"), ("#A1!", "#A1!")],
+)
+def test_a_text_marker_is_removed_and_protects_its_value(path, kind, cell, value):
+    assert value_of(path, kind, cell) == value
+
+
+@pytest.mark.parametrize("sku", ["'90s-TEE", "NULL", "#REF"])
+def test_a_sku_that_resembles_a_marker_or_an_error_is_unchanged(path, sku):
+    assert value_of(path, "count", sku) == sku
+
+
+def test_text_markers_are_removed_in_every_column(path):
+    path.write_text('warehouse,sku,quantity\n="01",CUP,\'-2\n')
+    [row] = StockTable(path, "quantity", signed=True)
+    assert (row.warehouse, row.units) == ("01", -2)
+
+
+@pytest.mark.parametrize("kind", ["count", "export", "delivery", "bundle", "tracking", "carrier"])
+@pytest.mark.parametrize("cell", ["#REF!", "#N/A", "#BEZUG!", "Err:502"])
+def test_an_error_value_is_refused_with_its_line(path, kind, cell):
+    with pytest.raises(CommandRefused, match=f"line 2.*{cell}"):
+        value_of(path, kind, cell)
+
+
+@pytest.mark.parametrize(
+    ("reader", "text"), [(read_shipments, "order,tracking\n#N/A,T1\nA,T2\n"), (read_cancellations, "order\n#N/A\nA\n")]
+)
+def test_an_error_value_in_place_of_an_order_affects_only_its_row(path, reader, text):
+    path.write_text(text)
+    (damaged, intact), _ = reader(path)
+    assert "#N/A" in damaged.problem
+    assert (intact.order_id, intact.problem) == ("A", "")
+
+
+def test_an_error_value_does_not_become_a_product_name(path):
+    path.write_text("warehouse,sku,quantity,name\nMAIN,CUP,1,#N/A\nMAIN,POT,1,Pot\n")
+    assert product_names(StockTable(path, "quantity", [NAME])) == {"POT": "Pot"}
+
+
+@pytest.mark.parametrize("kind", ["count", "export", "delivery", "bundle", "cancellation", "shipment"])
+def test_a_no_break_space_in_an_id_is_named_with_its_line(path, kind):
+    with pytest.raises(CommandRefused, match=r"line 2.*U\+00A0"):
+        value_of(path, kind, "LENS\xa01.50")
+
+
+@pytest.mark.parametrize(
+    ("changes", "cause"),
+    [
+        ({"Lineitem sku": "#REF!"}, "#REF!"),
+        ({"Lineitem sku": "", "Lineitem name": "#REF!"}, "#REF!"),
+        ({"Name": "#VALUE!"}, "#VALUE!"),
+        ({"Shipping City": "#NAME?"}, "#NAME?"),
+        ({"Lineitem sku": "LENS\xa01.50"}, "U+00A0"),
+    ],
+)
+def test_an_order_with_a_damaged_cell_is_rejected_with_its_line(path, changes, cause):
+    rejection = read(write_rows(path, shopify_rows(changes)), sku_from_name=True).report.first_refused[0]
+    assert rejection.line == 2
+    assert cause in rejection.reason
