@@ -6,7 +6,7 @@ The parts are:
 - loop: that projection, and a hand-written bulk loop over the `eventsourcing` library.
 - runner: that projection, and the library's own runner. The runner is slow, so it runs only in the first round.
 - built-in: the four built-in read models.
-- movements: the rows of the log that `report movements` reads, according to PostgreSQL's statistics.
+- movements: the rows that `report movements` receives, and the rows and index entries that PostgreSQL scans for it.
 - growth: the built-in read models with a tenth of the orders, and with orders that never ship. It runs only on request.
 
 The benchmark verifies that all tables with one row per order are identical. With `--compare`, another commit runs the
@@ -90,10 +90,13 @@ def compare_built_in(ours: Installation, *, other: Installation | None, rounds: 
 
 def compare_movements(ours: Installation, *, other: Installation | None) -> None:
     print()
-    ratio = ours.movements_rows_read() / ours.count_events()
-    _print_ratio("rows that the movements report reads / events in the log", [ratio], aim=MOVEMENTS_AIM)
+    returned, scanned = (rows / ours.count_events() for rows in ours.movements_rows_read())
+    _print_ratio("rows that the movements report reads / events in the log", [returned], aim=MOVEMENTS_AIM)
+    _print_ratio("  entries that PostgreSQL scans for them", [scanned])
     if other:
-        _print_ratio("  other commit", [other.movements_rows_read() / other.count_events()])
+        returned, scanned = (rows / other.count_events() for rows in other.movements_rows_read())
+        _print_ratio("  other commit: rows", [returned])
+        _print_ratio("  other commit: entries", [scanned])
 
 
 def compare_sizes(orders: int) -> None:

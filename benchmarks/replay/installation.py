@@ -58,13 +58,14 @@ class Installation:
         own = json.loads(output)
         return Figures(own["elapsed_s"], own["cpu_s"] + postgres_s, postgres_s, memory_mb, own["statements"])
 
-    def movements_rows_read(self) -> int:
-        """Return the rows and index entries of `events` that PostgreSQL reads for a report of the whole history."""
+    def movements_rows_read(self) -> tuple[int, int]:
+        """Return the rows that a report of the whole history receives, and the entries that PostgreSQL scans for it."""
         before = self._rows_read()
         period = ["--from=2026-01-01", "--to=2099-12-31"]
-        report = self.run_module("orderwright", "report", "movements", *period, "--output=jsonl")
+        output = self.run_module("benchmarks.replay.rows_returned", "report", "movements", *period, "--output=jsonl")
+        *report, returned = output.splitlines()
         assert report, "the movements report is empty"
-        return self._rows_read() - before
+        return int(returned), self._rows_read() - before
 
     def count_events(self, *, handled_only: bool = False) -> int:
         """Count all events, or those that the custom projections handle."""
