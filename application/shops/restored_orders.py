@@ -26,7 +26,9 @@ def can_continue(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
     physical = [parcel for parcel in view.fulfillments.values() if parcel.created and parcel.created.warehouse]
     if not view.order.is_ending() or view.is_erased or any(parcel.has_left() for parcel in physical):
         return False
-    if view.process.receipts or (order.pays_later and order.assumes_payment() and not draft.last_read.is_unpaid):
+    if view.process.has_recorded_payment() or (
+        order.pays_later and order.assumes_payment() and not draft.last_read.is_unpaid
+    ):
         return False  # the successor would ask for the payment again
     settlements = draft.context.recorded(MoneyOwedSettled)
     if any(not view.process.shop.is_connector(event.by) for event in settlements):  # an operator has repaid money

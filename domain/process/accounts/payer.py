@@ -311,7 +311,7 @@ def leaves_shop_order_unpaid(view: OrderView, number: int) -> bool:
         return False
     shipped = [n for n, each in view.fulfillments.items() if each.handed_over and each.warehouse()]
     if read.is_paid_later:
-        has_money = view.process.receipts or any(view.fulfillments[each].delivered for each in shipped)
+        has_money = view.process.has_recorded_payment() or any(view.fulfillments[each].delivered for each in shipped)
         if has_money or not view.placed.cash_on_delivery:
             return False
     if read.is_unpaid and (read.status == "cancelled" or parcel.undelivered == "returned"):

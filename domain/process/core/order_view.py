@@ -83,6 +83,10 @@ class Process(Struct, frozen=True, kw_only=True):
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
     providers: provider_state.OrderProviders = provider_state.OrderProviders()
 
+    def has_recorded_payment(self) -> bool:
+        """Return whether a recorded payment still counts, or has kept a parcel from collecting its cash."""
+        return any(receipt.amount.amount or receipt.instead_of_cash for receipt in self.receipts)
+
     def original_email(self, ordinal: int) -> int:
         """Return the ordinal that selects the content of a `notify` job. It differs if the job resends an email."""
         email = decode_email(0, ordinal)

@@ -81,7 +81,9 @@ def recordable_payment(view: OrderView) -> Money | None:
     if not limit:
         return None
     amount = awaited_payment.invoice_in_question(view) or balance(view).awaited
-    if not amount and (view.order.closed == "cancelled" or not view.process.receipts):  # a transfer can still arrive
+    if not amount and (
+        view.order.closed == "cancelled" or not view.process.has_recorded_payment()
+    ):  # a transfer can still arrive
         amount = limit
     return view.money(amount) if amount else None
 

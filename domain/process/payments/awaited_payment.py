@@ -46,7 +46,7 @@ def invoice_in_question(view: OrderView) -> int:
     payments = payer.outside_payments(view)
     # Staff must record the payment that an order waits for, but a database restore can lose that record.
     is_known_unpaid = view.placed.wait_for_payment and not (view.handed_over() or view.process.recovery.checks)
-    if not payments.invoiced or payments.is_reported or view.process.receipts or is_known_unpaid:
+    if not payments.invoiced or payments.is_reported or view.process.has_recorded_payment() or is_known_unpaid:
         return 0
     keys = [key.removeprefix(_INVOICE_KEY) for key in view.process.dismissed if key.startswith(_INVOICE_KEY)]
     answered = max(0, max(map(int, keys), default=0) - _raised_again(view))
@@ -55,8 +55,10 @@ def invoice_in_question(view: OrderView) -> int:
 
 def is_confirmed(view: OrderView) -> bool:
     """Return whether the order, its shop or staff have said that the awaited money is still open."""
-    is_answered = view.process.receipts or any(key.startswith(_INVOICE_KEY) for key in view.process.dismissed)
-    return bool(is_answered) or payer.is_promise_certain(view)
+    is_answered = view.process.has_recorded_payment() or any(
+        key.startswith(_INVOICE_KEY) for key in view.process.dismissed
+    )
+    return is_answered or payer.is_promise_certain(view)
 
 
 def question_items(view: OrderView) -> Iterator[Item]:

@@ -81,7 +81,7 @@ def repayment_advice(view: OrderView, *, by_choice: bool) -> str:
 
 def _paid_later_advice(view: OrderView) -> str:
     is_delivered = any(parcel.delivered and parcel.warehouse() for parcel in view.fulfillments.values())
-    is_confirmed = is_delivered or view.process.receipts or view.returns.replacement_ids()
+    is_confirmed = is_delivered or view.process.has_recorded_payment() or view.returns.replacement_ids()
     if not view.process.shop.refunded:
         if is_confirmed or not view.placed.cash_on_delivery:
             return ""

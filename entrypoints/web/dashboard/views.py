@@ -100,9 +100,9 @@ class RequestContext:
 
     def open_excess(self, view: OrderView) -> int:
         """Return the excess that staff can keep. Only an order with a recorded payment needs a query."""
-        return (
-            open_excess(view, self.runtime.handler().store.read_orders([view.order_id])) if view.process.receipts else 0
-        )
+        if not view.process.receipts:
+            return 0
+        return open_excess(view, self.runtime.handler().store.read_orders([view.order_id]))
 
     def order_view(self, order_id: str) -> OrderView:
         """Load only the state of an order, as a command sees it."""

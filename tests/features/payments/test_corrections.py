@@ -87,6 +87,14 @@ def test_a_payment_that_caused_a_repayment_is_reversed_only_after_the_customer_h
     assert awaited_and_owed(shop) == (0, 0)
 
 
+def test_a_reversed_payment_does_not_answer_whether_a_lowered_invoice_was_paid(shop):
+    shop.order(CUPS, payment=None, **INVOICE)
+    pay(shop)
+    shop.do(c.CancelOrder(ORDER, lines={1: 1}))
+    shop.do(REVERSE)
+    assert shop.items() == ["invoice-1000"]
+
+
 def test_an_unshipped_order_waits_for_its_transfer_again_with_a_new_deadline(shop):
     shop.order(CUPS, payment=None, **TRANSFER)
     pay(shop)
