@@ -16,6 +16,7 @@ from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment
+from orderwright.domain.process.payments.awaited_payment import invoice_question_key
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.redaction import redact_repr
 
@@ -46,7 +47,8 @@ class DismissItem(OrderCommand):
         current = with_current_dismissals(view, context.history)
         if self.item in current.process.dismissed:
             return ()
-        if not any(self.item in source.dismissible_keys(current) for source in SOURCES):
+        is_listed = any(self.item in source.dismissible_keys(current) for source in SOURCES)
+        if not is_listed and self.item != invoice_question_key(current):
             items = order_items(current)
             if self.item in view.process.dismissed and all(item.key != self.item for item in items):
                 return ()  # a repeated request, after the problem has ended

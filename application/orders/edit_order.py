@@ -64,7 +64,7 @@ class EditOrder(OrderCommand):
         paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
             encrypted, like a note. Omit both to add the difference to an open invoice or to the cash on delivery.
         revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
-        notify: Whether to email the customer about the edit. A new amount to pay is emailed in any case.
+        notify: Whether to email the customer about the edit and any new amount to pay.
         note: An explanation, stored in the order's history.
     """
 

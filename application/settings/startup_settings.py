@@ -442,6 +442,9 @@ class Settings(BaseModel):
         description="optional customer emails to send in addition to the standard ones: placed, delayed, "
         "return_requested, and amount_changed for a custom mail service",
     )
+    amount_emails: bool = Field(
+        default=True, description="email the customer when a refund or a partial payment changes the amount to pay"
+    )
 
     # --- the customer's page ---
 

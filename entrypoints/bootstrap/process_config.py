@@ -149,6 +149,7 @@ def policy(settings: Settings) -> Policy:
         amount_steps=payments.amount_steps(),
         cancel_unpaid=settings.unpaid_remainder == "cancel",
         letters=settings.optional_emails,
+        amount_emails=settings.amount_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         warehouse_setups=warehouse_setups(settings),
         sender_countries={name: sender.country for name, sender in settings.ship_from.items()},

@@ -51,6 +51,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `warehouse_setups`: by ID, the warehouses that name their own service or whose stock Orderwright does not count.
     - `sender_countries`: by warehouse ID, the country of the sender on its labels.
     - `letters`: the optional customer emails enabled for new orders.
+    - `amount_emails`: customers get an email when the amount to pay changes.
     - `pick_within`: the time a warehouse has to ship a parcel.
     - `unheard_of`: how long after its shipment an untracked parcel without cash to collect counts as delivered.
     - `return_window`: how long after its delivery a parcel's goods can be returned.
@@ -83,6 +84,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     warehouse_setups: Mapping[str, WarehouseSetup] = {}
     sender_countries: Mapping[str, str] = {}
     letters: tuple[OptionalEmail, ...] = ()
+    amount_emails: bool = True
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
     return_window: timedelta = timedelta(days=30)

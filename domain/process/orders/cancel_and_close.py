@@ -43,7 +43,7 @@ def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
     else:
         changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
         changes += end_plans(view, changes, context)  # also update the parcels and the stock
-    changes += prepare_notice(view, changes, context.now)
+    changes += prepare_notice(view, changes, context)
     return StepResult(changes=changes + release_if_nothing_due(after(view, changes), context.now))
 
 

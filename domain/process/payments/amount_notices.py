@@ -3,6 +3,7 @@
 The transaction that changes the amount also stores `AmountNoticePrepared`, so earlier changes never cause an email.
 Refunds, returns, claims, withdrawn refunds, payments, edits and cancellations all get a notice, except in these cases:
 
+- The shop has turned `amount_emails` off, or an edit has no `notify`.
 - The customer has paid everything. The earlier emails say that a customer who has paid need not do anything.
 - Staff write off a bad debt, which does not release the customer from it.
 - The email about the edit or the cancellation states the amount, or says that the whole order is cancelled.
@@ -11,31 +12,31 @@ Refunds, returns, claims, withdrawn refunds, payments, edits and cancellations a
 - Staff record cash on delivery after a parcel has left. That may be the carrier's payout for a customer who has paid.
 """
 
-from datetime import datetime
-
+from orderwright.domain.order import EditRequested
 from orderwright.domain.order.prices import kept_units
-from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import balance
-from orderwright.domain.process.core.context import Changes, after, on_process
+from orderwright.domain.process.core.context import Changes, Context, after, on_process
 from orderwright.domain.process.core.events import AmountNoticePrepared
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import awaited_payment
 from orderwright.domain.process.payments.amount_due import may_have_paid_unrecorded
 
 
-def prepare_notice(before: OrderView, changes: Changes, now: datetime) -> Changes:
+def prepare_notice(before: OrderView, changes: Changes, context: Context) -> Changes:
     """Return the event that announces the amount to pay after these changes, if the customer needs an email."""
     if before.order.placed is None or not payer.promised(before.placed):
         return ()
     view = after(before, changes)
+    if not context.policy.amount_emails or any(not edit.notify for edit in _new_edits(before, view)):
+        return ()
     if _decisions(view) == _decisions(before) or not _gets_notices(view):
         return ()
     amount = balance(view).awaited
     if amount == balance(before).awaited or _may_be_payout(before, view):
         return ()
     is_needless = _has_own_email(before, view) if amount else _ends_without_notice(before, view)
-    return () if is_needless else on_process(view, AmountNoticePrepared(amount=view.money(amount), at=now))
+    return () if is_needless else on_process(view, AmountNoticePrepared(amount=view.money(amount), at=context.now))
 
 
 def is_latest_notice_current(view: OrderView) -> bool:
@@ -66,15 +67,19 @@ def _may_be_payout(before: OrderView, view: OrderView) -> bool:
     return has_left and any(receipt.instead_of_cash for receipt in receipts)
 
 
+def _new_edits(before: OrderView, view: OrderView) -> list[EditRequested]:
+    applied = {edit.request.number for edit in before.order.edits if edit.applied_at}
+    return [edit.request for edit in view.order.edits if edit.applied_at and edit.request.number not in applied]
+
+
 def _has_own_email(before: OrderView, view: OrderView) -> bool:
     if "amount_changed" in view.placed.letters:  # custom mail services and the plain design state no amount there
         return False
-    edits = [edit for edit in view.order.edits if edit.applied_at and edit not in before.order.edits]
-    return view.order.cancellations > before.order.cancellations or any(edit.request.notify for edit in edits)
+    return view.order.cancellations > before.order.cancellations or bool(_new_edits(before, view))
 
 
 def _ends_without_notice(before: OrderView, view: OrderView) -> bool:
     refunds = view.process.outside_refunds[len(before.process.outside_refunds) :]
-    is_bad_debt = any(each.by_choice and each.by_amount and each.reason == RefundReason.OTHER for each in refunds)
+    is_bad_debt = any(map(awaited_payment.is_write_off, refunds))
     is_paid = view.process.receipts != before.process.receipts
     return is_bad_debt or is_paid or not kept_units(view.placed, view.order.cancelled)

@@ -4,12 +4,13 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.personal import Note
 from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind
 from orderwright.domain.process.core.context import Changes
-from orderwright.domain.process.core.events import AwaitedPaymentReceived
+from orderwright.domain.process.core.events import AwaitedPaymentReceived, OutsideRefundApproved
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import process_stream
 from orderwright.domain.text import Text
@@ -53,6 +54,18 @@ def invoice_in_question(view: OrderView) -> int:
     return payments.invoiced - answered if outside_account(view).unconfirmed > answered else 0
 
 
+def invoice_question_key(view: OrderView) -> str | None:
+    """Return the key whose dismissal says that a lowered invoice is not paid. It is valid even if no item asks."""
+    if not invoice_in_question(view):
+        return None
+    return f"{_INVOICE_KEY}{outside_account(view).unconfirmed + _raised_again(view)}"
+
+
+def is_write_off(refund: OutsideRefundApproved) -> bool:
+    """Return whether the refund has the options with which staff write off a bad debt."""
+    return refund.by_choice and refund.by_amount and refund.reason == RefundReason.OTHER
+
+
 def is_confirmed(view: OrderView) -> bool:
     """Return whether the order, its shop or staff have said that the awaited money is still open."""
     is_answered = view.process.has_recorded_payment() or any(
@@ -70,8 +83,9 @@ def question_items(view: OrderView) -> Iterator[Item]:
     if not (reshipped or (view.placed.settled and most_receivable(view))):
         return
     unconfirmed = outside_account(view).unconfirmed
-    if invoice := invoice_in_question(view):
-        yield _invoice_item(view, f"{_INVOICE_KEY}{unconfirmed + _raised_again(view)}", invoice)
+    question = invoice_question_key(view)
+    if question and _needs_answer(view):
+        yield _invoice_item(view, question, invoice_in_question(view))
     elif unconfirmed:
         for number, amount in parcel_cash.shares(view).items():
             has_shipped = number and view.fulfillments[number].handed_over
@@ -79,6 +93,24 @@ def question_items(view: OrderView) -> Iterator[Item]:
                 yield _cash_item(view, number, unconfirmed)
         for key, cash in reshipped.items():
             yield _reshipped_item(view, key, cash, unconfirmed)
+
+
+def _needs_answer(view: OrderView) -> bool:
+    """Return whether only a question can establish that a lowered invoice was paid.
+
+    While an invoice is listed as unpaid, staff record its payment there, which also lists any debt. That does not suffice
+    for an import, or if a database restore may have lost the record. A write-off says that it was not paid.
+    """
+    account = outside_account(view)
+    process = view.process
+    if account.awaited > payer.outside_payments(view).on_delivery:
+        return bool(process.recovery.checks) or not payer.is_promise_certain(view)
+    if not process.outside_refunds:
+        return True
+    last = process.outside_refunds[-1]
+    may_be_withdrawn = any(withdrawal.at >= last.at for withdrawal in process.outside_withdrawals)
+    is_written_off = is_write_off(last) and account.credited >= last.amount.amount
+    return may_be_withdrawn or not is_written_off
 
 
 def _check_amount(view: OrderView, amount: int, *, excess: int | None) -> None:

@@ -77,7 +77,6 @@ def test_a_claim_for_everything_says_that_nothing_is_left_to_pay(shop, inbox, la
     [
         payment(3000),
         c.CancelOrder("o1", lines={2: 1}),
-        c.EditOrder("o1", remove={2: 1}),
         c.EditOrder("o1", remove={2: 1}, notify=True),
     ],
 )
@@ -90,7 +89,7 @@ def test_a_change_before_shipping_sends_one_email(shop, inbox, command, fields):
 
 def test_the_notice_about_cash_on_delivery_asks_for_no_transfer(shop, inbox):
     place(shop, settled=[{"by": "Cash", "amount": 4390}], cash_on_delivery=4390)
-    shop.do(c.EditOrder("o1", remove={2: 1}))
+    shop.do(payment(3000))
     assert "Please pay €13.90 when you receive" in text_of(inbox[-1])
     assert "quote" not in text_of(inbox[-1])
 
@@ -186,3 +185,34 @@ def test_a_transfer_that_is_partly_paid_before_its_hold_gets_its_deadline(shop, 
         place(shop, wait_for_payment=True)
         shop.do(payment(3000))
     assert all(text in text_of(inbox[-1]) for text in ("€13.90", "Please pay by"))
+
+
+@pytest.mark.parametrize("letters", [(), ("amount_changed",)])
+@pytest.mark.parametrize("fields", [{}, {"cash_on_delivery": 4390}, {"wait_for_payment": True}])
+@pytest.mark.parametrize("edit", [{"remove": {2: 1}}, {"add": [c.NewLine(sku="cup", quantity=1, amount=500)]}])
+def test_an_edit_without_notify_sends_no_email(letters, fields, edit):
+    with closing(Shop(Policy(sender="person", letters=letters))) as shop:
+        place(shop, **fields)
+        earlier = len(order_emails(shop.view("o1")))
+        shop.do(c.EditOrder("o1", **edit))
+        assert shop.view("o1").order.edits[0].applied_at
+        assert len(order_emails(shop.view("o1"))) == earlier
+
+
+def test_a_shop_can_turn_off_the_notices_of_its_open_orders(shop):
+    place(shop)
+    shop.restart(amount_emails=False)
+    shop.do(payment(400))
+    shop.ship()
+    shop.do(GOODWILL)
+    shop.restart(amount_emails=True)
+    assert not shop.view("o1").process.amount_notices
+
+
+def test_an_accepted_deduction_corrects_the_request_for_the_rest(shop, inbox):
+    place(shop)
+    shop.ship()
+    shop.do(payment(4302))
+    shop.do(c.RefundOrder("o1", amount=88, outside_gateway=True, reason="goodwill"))
+    assert "Nothing is left" in text_of(inbox[-1])
+    assert not shop.items()

@@ -10,6 +10,7 @@ from orderwright.application.reports.sales import sales_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.awaited_payment import invoice_question_key
 from tests.kit.reports import ALL_DAYS
 from tests.kit.shop.bundles import SHIPPING
 from tests.kit.shop.shop import Shop
@@ -74,12 +75,14 @@ def test_a_return_lowers_the_sales_whether_it_is_repaid_or_lowers_the_invoice(sh
     invoice(shop)
     shop.ship(outcome="delivered")
     assert take_back(shop, {2: 1}).effect.owed is None
-    answer(shop, has_paid=has_paid)
+    assert sum(row.total for row in sales_rows(shop.store, ALL_DAYS)) * 100 == TOTAL - 3000
+    if has_paid:
+        pay(shop, TOTAL)
     assert awaited_and_owed(shop) == ((0, 3000) if has_paid else (TOTAL - 3000, 0))
     if has_paid:
         shop.do(c.SettleMoneyOwed("o1", item="outside-3000", note="transfer"))
     else:
-        pay(shop)
+        pay(shop, TOTAL - 3000)
     rows = list(sales_rows(shop.store, ALL_DAYS))
     sums = [sum(getattr(row, name) for row in rows) * 100 for name in ("total", "goods", "repaid")]
     assert sums == [TOTAL - 3000, 1000, 3000 if has_paid else 0]
@@ -87,7 +90,7 @@ def test_a_return_lowers_the_sales_whether_it_is_repaid_or_lowers_the_invoice(sh
 
 
 def test_a_later_refund_asks_about_the_lowered_invoice(shop):
-    invoice(shop)
+    invoice(shop, by="Shop (unpaid at import)")
     shop.do(c.CancelOrder("o1", lines={1: 1}))
     answer(shop, has_paid=False)
     shop.ship(outcome="delivered")
@@ -142,13 +145,13 @@ def test_the_customers_data_is_kept_until_staff_say_whether_the_invoice_was_paid
 def test_staff_are_asked_again_about_an_invoice_that_rose_after_their_answer(shop, reduction, reversal):
     invoice(shop)
     shop.do(reduction)
-    answer(shop, has_paid=False)
+    shop.do(c.DismissItem("o1", item=invoice_question_key(shop.view("o1")), note="not paid"))
     shop.do(reversal)
     assert not [key for key in shop.items() if key.startswith("invoice")]
-    shop.ship()
-    take_back(shop, {1: 1})
+    invoiced, _ = awaited_and_owed(shop)
+    shop.do(c.CancelOrder("o1"))
     answer(shop, has_paid=True)
-    assert awaited_and_owed(shop) == (0, 1000)
+    assert awaited_and_owed(shop) == (0, invoiced)
 
 
 def test_staff_can_record_an_invoice_as_paid_while_cancelled_goods_have_shipped(shop):

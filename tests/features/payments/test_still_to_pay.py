@@ -136,10 +136,32 @@ def test_a_bad_debt_is_written_off_as_the_manual_describes(shop, inbox, paid):
             shop.do(c.CollectPayment("o1", how=how))
     sent = len(inbox)
     shop.do(c.RefundOrder("o1", amount=4390 - paid, outside_gateway=True, reason="other", note="Bad debt"))
-    if not paid:
-        shop.do(c.DismissItem("o1", item="invoice-4390", note="Not paid"))
     assert (money(shop).awaited, money(shop).owed, shop.items(), len(inbox)) == (0, 0, [], sent)
     assert sum(entry.amounts.total for _, _, entry in entries("o1", events(shop))) == paid
+
+
+def test_a_lowered_invoice_raises_no_question_while_it_is_listed_as_unpaid(shop):
+    place(shop, INVOICE)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=400))
+    assert (money(shop).awaited, shop.items()) == (3990, [])
+    pay(shop, 4390)
+    assert money(shop).owed == 400
+
+
+def test_a_partial_write_off_does_not_answer_the_question_about_a_later_refund(shop):
+    place(shop, INVOICE)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=400, outside_gateway=True, reason="other"))
+    shop.do(c.RefundOrder("o1", amount=3990))
+    assert shop.items() == ["invoice-4390"]
+
+
+def test_a_program_can_still_answer_the_question_after_a_write_off(shop):
+    place(shop, INVOICE)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=4390, outside_gateway=True, reason="other"))
+    assert shop.do(c.DismissItem("o1", item="invoice-4390", note="Not paid")).applied
 
 
 def test_staff_learn_which_replacement_collects_the_cash(shop):

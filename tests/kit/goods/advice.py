@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import replace
 
 from orderwright import commands as c
+from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.core.attention_item import ActionName, Condition, Kind
 from orderwright.domain.values import by_line
 from tests.kit.clerk import Clerk, Facts
@@ -25,6 +26,10 @@ class Desk(Facts):
             self.model.recount(*checks[0])
             assert checks[0] not in self.model.shop.stock_checks(), f"advice: a count does not clear {checks[0]}"
             return True
+        for order_id, purchase in self.model.purchases.items():  # the clerk compares Unpaid with the bank statement
+            if purchase.unrecorded and 0 < balance(self.view(order_id)).awaited < purchase.unrecorded:
+                self.do(c.CollectPayment(order_id, how="elsewhere", amount=purchase.unrecorded))
+                return True
         items = [(order_id, item) for order_id in self.model.purchases for item in self.clerk.items(order_id).values()]
         for order_id, item in self.model.random.sample(items, len(items)):
             self.model.log.append(f"item {item.key} of {order_id}: {item.problem}")

@@ -18,6 +18,8 @@ def at_rest(model, purchase, view):
     items = order_items(view)
     if purchase.unrecorded and any(item.key.startswith("invoice-") for item in items):
         return  # the clerk's answer lists what is owed
+    if 0 < balance(view).awaited < purchase.unrecorded:
+        return  # it is listed as unpaid, and the clerk records the payment
     listed = sum(item.amount.amount for item in items if item.kind is Kind.MONEY_OWED)
     paid = _paid(model, purchase)
     returned = _returned(model, purchase)

@@ -70,7 +70,7 @@ class Purchase:
     - `approved`: the submitted total and the approved payments of the applied edits, less what the gateway has released.
     - `way`: how the customer pays what no gift card covers. `providers.py` lists the ways.
     - `paid_elsewhere`, `repaid`: what the shop has collected and paid back outside the gateway, except for refused edits.
-    - `unrecorded`: the part of `paid_elsewhere` that paid an invoice. Staff record it only when an item asks them.
+    - `unrecorded`: the part of `paid_elsewhere` that paid an invoice. Staff record it only after its price falls.
     - `collected_for_parcels`: the part of `paid_elsewhere` that paid for parcels which had shipped unpaid.
     - `goodwill`, `refunded`: the amount and the units that staff have refunded without a return or a claim.
     - `damaged`: the refunded goods that the customer keeps. `found` are those that arrived after their compensation.

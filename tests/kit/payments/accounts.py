@@ -170,9 +170,9 @@ class Account:
         if how == "paid_now" and "cash" in self.options and self.parcels:  # a person would have to work out the cash
             return
         lid = [c.NewLine(sku="lid", quantity=1, amount=PRICES["lid"])]
-        at_once = c.EditOrder(ORDER, add=lid, paid_by="Card terminal")
+        at_once = c.EditOrder(ORDER, add=lid, paid_by="Card terminal", notify=True)
         result = self._do(at_once, may_fail=True) if how == "paid_now" else None
-        if not (result or self._do(c.EditOrder(ORDER, add=lid), may_fail="cash" not in self.options)):
+        if not (result or self._do(c.EditOrder(ORDER, add=lid, notify=True), may_fail="cash" not in self.options)):
             result = self._do(at_once)
         if result and result.effect.settled:
             self.receipts[ORDER, "unspecified"] += result.effect.settled.amount
@@ -183,7 +183,7 @@ class Account:
 
     def remove(self, line):
         if self.unshipped[line] and self.unshipped.total() > 1:
-            self._do(c.EditOrder(ORDER, remove={line: 1}))
+            self._do(c.EditOrder(ORDER, remove={line: 1}, notify=True))
             self.wanted -= Counter({line: 1})
             self.unshipped -= Counter({line: 1})
 
@@ -481,6 +481,8 @@ class Account:
             assert is_in_doubt or amount <= by_means[means], state
 
     def _answer_about_the_invoice(self):
+        if 0 < balance(self.shop.view(ORDER)).awaited < self.unrecorded:  # staff compare Unpaid with the bank statement
+            self._record_payment(self.unrecorded)
         for key in self.shop.items():
             if key.startswith("invoice-") and self.unrecorded:
                 self._record_payment(self.unrecorded)

@@ -203,3 +203,25 @@ def test_unpaid_orders_show_the_awaited_means_and_on_request_the_company(shop, p
     assert "Gift card" not in page
     assert "Test Company" not in page
     assert "Test Company, Test Payer" in shop.browser.get(f"{path}&reveal=1").text
+
+
+@pytest.mark.parametrize(
+    ("order_id", "fields", "notifies"),
+    [
+        ("o1", {"line_1_remove": "1"}, True),
+        ("o1", {"line_1_sku": "CUP", "line_1_price": "30"}, True),
+        ("o1", {"line_1_sku": "CUP", "line_1_price": "30", "paid_by": "Card terminal"}, False),
+        ("o1", {"line_1_sku": "MUG", "line_1_name": "Mug"}, False),
+        ("o1", {"line_1_remove": "1", "notify_amount": None}, False),
+        ("o4", {"line_1_remove": "1"}, False),
+    ],
+)
+def test_the_edit_form_preselects_the_email_if_the_amount_to_pay_changes(shop, order_id, fields, notifies):
+    shop.pipeline.receive_stock("MUG", 2)
+    shop.pipeline.run_until_idle()
+    page = shop.browser.review(f"/order/{order_id}", "/edit/", **fields)
+    for _ in range(2):
+        assert shop.browser.confirm(page).status_code == 303
+    with Runtime(load()[0]) as runtime:
+        [edit] = runtime.handler().load_order(order_id).view.order.edits
+    assert edit.request.notify == notifies
