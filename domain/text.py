@@ -7,7 +7,7 @@ A page can therefore format each value in its own way, and a program can read it
 without them. So does storing it in an event. Call `str` before returning a text from a public interface.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import NamedTuple, Self
@@ -37,6 +37,14 @@ class TextValue(PublicModel):
     currency: str | None = None
     time: datetime | None = None
     day: date | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LineValue(TextValue):
+    """Units of an order's line, so that a page can show that line's name. Several lines can have one SKU."""
+
+    line: int
+    name: str = ""
 
 
 class Wording(NamedTuple):
@@ -93,7 +101,10 @@ def encode_text(value: object) -> str:
 
 def values_of(*texts: str) -> tuple[TextValue, ...]:
     """Return the values of the texts, in the order in which they appear. A plain string has none."""
-    return tuple(part for text in texts for part in parts_of(text) if isinstance(part, TextValue))
+    values = [part for text in texts for part in parts_of(text) if isinstance(part, TextValue)]
+    return tuple(
+        TextValue(text=v.text, sku=v.sku, quantity=v.quantity) if isinstance(v, LineValue) else v for v in values
+    )
 
 
 def render(text: str, spell: Callable[[TextValue | Wording], str]) -> str:
@@ -104,6 +115,16 @@ def render(text: str, spell: Callable[[TextValue | Wording], str]) -> str:
 def product(sku: str, quantity: int | None = None) -> str:
     """Return `CUP` or `2 x CUP` for a decoded SKU."""
     return Text(TextValue(text=sku if quantity is None else f"{quantity} x {sku}", sku=sku, quantity=quantity))
+
+
+def line_key(sku: str, line: int) -> str:
+    """Return the key of a line's own name among names by SKU. No SKU equals it."""
+    return f"{sku}\n{line}"
+
+
+def name_of(names: Mapping[str, str], sku: str, line: int) -> str:
+    """Return the name of the line, or else of its SKU, or ""."""
+    return names.get(line_key(sku, line)) or names.get(sku, "")
 
 
 def plural(count: int, noun: str = "unit") -> str:

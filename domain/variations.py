@@ -4,6 +4,7 @@ A line that names one is stored with the parent's SKU, so stock, parcels and ret
 also keeps the SKU that was named, and the options that tell the packer what to send. All SKUs are encoded.
 """
 
+import re
 from collections.abc import Container, Mapping
 
 from msgspec import Struct
@@ -32,9 +33,8 @@ def as_parent(line: OrderLine, variations: Variations) -> OrderLine:
     if variation is None:
         return line
     name = line.name or variation.name
-    if line.bundle and line.name:  # documents show the text of the bundle, and only the name of a component
-        name = f"{line.name}, {variation.options}"
-    return replace(line, sku=variation.parent_sku, variation=line.sku, options=variation.options, name=name)
+    line = replace(line, sku=variation.parent_sku, variation=line.sku, options=variation.options, name=name)
+    return replace(line, name=display_name(line)) if line.bundle else line  # documents show no text of a component
 
 
 def without_skus(variations: Variations, skus: Container[str]) -> Variations:
@@ -49,6 +49,16 @@ def named_sku(line: OrderLine) -> str:
 def keeps_product(line: OrderLine, sku: str) -> bool:
     """Return whether a swap or an exchange for this SKU sends the same goods as the line."""
     return sku in {line.sku, named_sku(line)}
+
+
+def display_name(line: OrderLine) -> str:
+    """Return the line's name, followed by the options whose values it does not mention."""
+    lacking = []
+    for option in filter(None, line.options.split(SEPARATOR)):
+        value = re.escape(option.rpartition(": ")[2])
+        if not re.search(rf"(?<!\w){value}(?!\w)", line.name):
+            lacking.append(option)
+    return ", ".join(filter(None, [line.name, *lacking]))
 
 
 def with_options(text: str, options: str) -> str:

@@ -42,6 +42,11 @@ class BundleCatalog:
         """Return the recipe for an encoded SKU. That of an ordinary product is empty."""
         return self.store.bundles.recipes([sku]).get(sku, ())
 
+    def stock_sku(self, sku: str) -> str:
+        """Return the encoded SKU, or that of its parent if it is a variation without its own stock."""
+        _, variations = self.store.bundles.definitions([sku])
+        return variations[sku].parent_sku if sku in variations else sku
+
     def set(
         self, bundles: Mapping[str, Sequence[BundleComponent]], *, actor: str, dry_run: bool = False
     ) -> list[BundleChange]:

@@ -85,6 +85,15 @@ class StockHandler:
         cache.read(streams)
         return cache, StockContext(self.store, cache.book(streams), self.warehouses, self.actor, self.store.now())
 
+    def resolved(self, parts: Sequence[StockCommand]) -> Sequence[StockCommand]:
+        """Return the commands with the SKUs whose stock they change."""
+        parents = self._parents(parts)
+        if not parents:
+            return parts
+        _, context = self.context(list(parents))
+        moved = {part for part in parents if part.applies_to_parent(context.stock[part.stream()])}
+        return [parents[part] if part in moved else part for part in parts]
+
     def require_tracked(self, part: StockCommand) -> None:
         warehouse = part.stocked_warehouse()
         if warehouse and self.policy.setup_of(warehouse).untracked:
@@ -110,14 +119,9 @@ class StockHandler:
 
         for part in parts:
             self.require_tracked(part)
-        cache, context = self.context(parts)
         metas = [self._meta(part) for part in parts]  # two variations in one delivery are no duplicates
-        if parents := self._parents(parts):
-            parts = [
-                parents.get(part, part) if part.applies_to_parent(context.stock[part.stream()]) else part
-                for part in parts
-            ]
-            cache, context = self.context(parts)
+        parts = self.resolved(parts)
+        cache, context = self.context(parts)
         plans = list(zip(type(parts[0]).plan(parts, context), metas, strict=True))
         if not any(needs_orders(plan, context.stock) for plan, _ in plans):
             return StockAddition(self.store, self.warehouses, plans, delay).book(cache, check, dry_run=self.dry_run)

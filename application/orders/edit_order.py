@@ -137,12 +137,13 @@ class EditOrder(OrderCommand):
         already_due = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
         refunded = money_or_none(view, to_refund(view, value_after) - already_due)
         owed = outside_account(edited).unsent - outside_account(view).unsent  # paid elsewhere; staff repay it
+        named = {line.number: named_sku(line) for line in edit.lines}
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
                 AddedLine(
                     number=line.number,
-                    sku=decode_id(line.sku),
+                    sku=decode_id(named_sku(line)),
                     quantity=line.quantity,
                     amount=line.amount,
                     digital=line.digital,
@@ -156,7 +157,9 @@ class EditOrder(OrderCommand):
             refunded=refunded,
             refund_condition=refund_condition(edited, refunded) if refunded else "",
             owed=money_or_none(view, owed),
-            out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
+            out_of_stock=tuple(
+                structs.replace(item, sku=decode_id(named.get(item.line, item.sku))) for item in edit.out_of_stock
+            ),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),
             revision=edit_rules.revision(view),
         )

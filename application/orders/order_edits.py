@@ -11,6 +11,7 @@ from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
 from orderwright.domain.text import Text
 from orderwright.domain.values import Money, OrderLine, Units
+from orderwright.domain.variations import display_name
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,8 +30,7 @@ class EditSummary:
 
 def edit_summaries(view: OrderView, *, with_names: bool = False) -> list[EditSummary]:
     """Return the order's edits, oldest first. `with_names` puts each product's name before its SKU."""
-    added = [line for edit in view.order.edits for line in edit.request.ordered_lines()]
-    names = {line.sku: line.name for line in (*added, *view.placed.lines_by_number().values()) if with_names}
+    names = {number: display_name(line) for number, line in view.placed.lines_by_number().items() if with_names}
     return [
         EditSummary(
             number=edit.request.number,
@@ -72,11 +72,12 @@ def line_changes(view: OrderView) -> dict[int, str]:
     return {number: ", ".join(texts) for number, texts in changes.items()}
 
 
-def _listed(items: Iterable[Units | OrderLine], names: Mapping[str, str]) -> str:
+def _listed(items: Iterable[Units | OrderLine], names: Mapping[int, str]) -> str:
     texts = []
     for item in items:
         sku = decode_id(item.sku)
-        product = f"{names[item.sku]} ({sku})" if names.get(item.sku) else sku
+        name = display_name(item) if isinstance(item, OrderLine) else names.get(item.line)
+        product = f"{name} ({sku})" if names and name else sku
         times = "\N{MULTIPLICATION SIGN}" if names else "x"  # only the dashboard asks for names
         texts.append(f"{item.quantity} {times} {product}")
     return ", ".join(texts)

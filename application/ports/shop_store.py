@@ -62,6 +62,7 @@ class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
     - `writing`: the change of a write without a reply, which the shop may execute until `writing_until`.
     - `unbooked`: a change that staff typed and that is still to be booked at `warehouse`, under the key `booking`.
     - `history`: the `ShopStore.history` when the two last agreed.
+    - `checked_version`: for a variation without its own stock, the last stock event that was checked for shipments.
     - `problem`: why staff must count `count_sku` at `warehouse`, or at any warehouse if that is empty.
     """
 
@@ -81,6 +82,7 @@ class ShopStockRow(Struct, frozen=True, kw_only=True, omit_defaults=True):
     unbooked: int = 0
     booking: str = ""
     history: str = ""
+    checked_version: int = 0
     problem: str = ""
     problem_since: datetime | None = None
     count_sku: str = ""

@@ -42,7 +42,7 @@ def question_for_packer(view: OrderView, number: int) -> Question | None:
         revision=question_revision(view, number),
         cause=correction_cause(view, number),
         steps=tuple(correction_steps(view, number)),
-        contents=format_units(view.fulfillments[number].units),
+        contents=format_units(view.fulfillments[number].units, view.placed.lines),
         replaced=tuple(replaced_parcels(view, number)),
         has_old_paper=bool(printouts.old_printouts(view, number)),
     )

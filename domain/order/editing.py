@@ -246,23 +246,25 @@ def origins(placed: OrderPlaced) -> dict[int, int]:
     return {number: line.replaces or line.number for number, line in ordered.items()}
 
 
-def versions_of_goods(placed: OrderPlaced) -> dict[int, tuple[int, str]]:
-    """Map each line number to its origin and options. Units of one SKU are interchangeable only if these are equal."""
+def products(placed: OrderPlaced) -> dict[int, tuple[str, str]]:
+    """Map each line number to its SKU and options. Two variations share their stock, but are different goods."""
     lines = placed.lines_by_number()
-    origin = origins(placed)
-    return {n: (origin[n], lines.get(line.bundle, line).options + line.options) for n, line in lines.items()}
+    return {n: (line.sku, line.options or lines.get(line.bundle, line).options) for n, line in lines.items()}
 
 
 def pair_by_sku(
-    origin: Mapping[int, int], old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
+    placed: OrderPlaced, old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
 ) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Return the `old` and the `new` units that pair up by SKU, as two tuples whose entries correspond.
 
-    `origin` is the result of `origins`. Lines with one origin pair first, and others only if `across_origins`.
+    Their options must be equal too. Lines with one origin pair first, and others only if `across_origins`.
     """
+    origin = origins(placed)
+    product = products(placed)
     unpaired_old = by_line(old)
     unpaired_new = by_line(new)
     candidates = [(first, second) for first in old for second in new if first.sku == second.sku]
+    candidates = [(first, second) for first, second in candidates if product[first.line] == product[second.line]]
     related = [(first, second) for first, second in candidates if origin[first.line] == origin[second.line]]
     paired_old: list[Units] = []
     paired_new: list[Units] = []

@@ -71,14 +71,13 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
 def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> Sequence[Units]:
     """Update a report's line numbers, as from an older packing slip, if an edit moved the same SKU to a new line."""
     parcel = view.fulfillments[number]
-    origins = editing.origins(view.placed)  # for each line, the ordered line that it replaces or belongs to
     contents = () if parcel.stood_down else parcel.units
     claimed = units_of(view, view.returns.claimed(number))  # staff have found that the box lacked these
     # Prefer a line of the current contents that has the same origin. Then accept any line that the parcel has had.
     for known, across_origins in ((contents, False), (parcel.reportable_units(), True)):
         replaced = common_units(view.order.edited_out, subtract_units(units, known))
         unreported = subtract_units(known, [*units, *claimed])
-        old, current = editing.pair_by_sku(origins, replaced, unreported, across_origins=across_origins)
+        old, current = editing.pair_by_sku(view.placed, replaced, unreported, across_origins=across_origins)
         if old:
             units = add_units(subtract_units(units, old), current)
     return units

@@ -268,6 +268,8 @@ def show(
     encoded_sku = parse_id(sku, "--sku") if sku else None
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
+        if encoded_sku and cutoff is None:
+            encoded_sku = runtime.bundle_catalog().stock_sku(encoded_sku)
         if encoded_sku and cutoff is None and (recipe := runtime.bundle_catalog().recipe(encoded_sku)):
             components = runtime.queries.stock.of_components(recipe, warehouse)
             rows = [*bundle_levels(encoded_sku, recipe, components), *components]

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from orderwright.domain.custom_steps.events import POINTS, PlannedStep, Point, WithdrawalCause
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order import texts
-from orderwright.domain.order.editing import versions_of_goods
+from orderwright.domain.order.editing import origins, products
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.order.prices import kept_units
 from orderwright.domain.process.core.job_meanings import CustomStepJob, decode, encode, job_key
@@ -255,16 +255,17 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
     return current != at_start
 
 
-def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[object, str]]:
+def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[int, tuple[str, str]]]:
     """Count the units by line and SKU.
 
     A new price moves the same goods to another line. A step of the order, such as an export, must learn of that. A
     parcel's step works on the goods, so it counts them by their submitted line.
     """
-    submitted = versions_of_goods(placed) if task.parcel else {}
-    goods = Counter[tuple[object, str]]()
+    submitted = origins(placed) if task.parcel else {}
+    product = products(placed)
+    goods = Counter[tuple[int, tuple[str, str]]]()
     for item in units:
-        goods[submitted.get(item.line, item.line), item.sku] += item.quantity
+        goods[submitted.get(item.line, item.line), product[item.line]] += item.quantity
     return goods
 
 

@@ -176,6 +176,8 @@ def _change_parcel(
     origins = editing.origins(placed)
     free = Counter(by_sku(cancelled))  # the units in the parcel that no line has taken yet
     on_shelf = available.copy()
+    products = editing.products(placed)
+    in_parcel = {products[item.line] for item in cancelled}
     gained = list[Units]()
     cancelled_origins = {origins[item.line] for item in cancelled}
     cancelled_products = {(origins[item.line], item.sku) for item in as_ordered(placed.bundles, cancelled)}
@@ -186,6 +188,8 @@ def _change_parcel(
 
     for item in sorted(as_ordered(placed.bundles, needed), key=priority):
         parts = [replace(part, sku=part.sku or item.sku) for part in component_units(placed.bundles, [(item.line, 1)])]
+        if in_parcel.isdisjoint(products[part.line] for part in parts):
+            continue
         recipe = by_sku(parts)
         # A product is useful if it takes any cancelled unit, and possible if the warehouse has its other parts.
         useful = max(math.ceil(free[sku] / each) for sku, each in recipe.items())
@@ -195,9 +199,8 @@ def _change_parcel(
         on_shelf.subtract({(warehouse, sku): quantity for sku, quantity in (used - free).items()})
         free -= used
         gained += [replace(part, quantity=part.quantity * count) for part in parts if count]
-    before, renumbered = editing.pair_by_sku(origins, cancelled, gained)
-    goods = editing.versions_of_goods(placed)
-    exchanged = [new for old, new in zip(before, renumbered, strict=True) if goods[old.line] != goods[new.line]]
+    before, renumbered = editing.pair_by_sku(placed, cancelled, gained)
+    exchanged = [new for old, new in zip(before, renumbered, strict=True) if origins[old.line] != origins[new.line]]
     return ParcelChange(
         number=fulfillment_number(assignment.fulfillment_id),
         warehouse=warehouse,

@@ -15,15 +15,15 @@ def correction_steps(view: OrderView, number: int) -> list[str]:
     if parcel.has_left():
         return []
     if printouts.reason_to_pull(view, number):
-        contents = format_units(parcel.packed or parcel.units or parcel.last_units)
+        contents = format_units(parcel.packed or parcel.units or parcel.last_units, view.placed.lines)
         return [Text("Put back ", contents, "."), *printouts.discard_steps(parcel)]
 
     surplus, lacking = _wrong_units(view, number)
     steps: list[str] = []
     if surplus:
-        steps.append(Text("Take out ", format_units(surplus), "."))
+        steps.append(Text("Take out ", format_units(surplus, view.placed.lines), "."))
     if lacking:
-        steps.append(Text("Put in ", format_units(lacking), "."))
+        steps.append(Text("Put in ", format_units(lacking, view.placed.lines), "."))
     is_label_listed = any(item.document != "slip" for item in printouts.old_printouts(view, number))
     may_have_old_label = parcel.labels > 1 if steps else parcel.needs_repacking() and not parcel.stood_down
     if may_have_old_label and not is_label_listed:
@@ -33,7 +33,11 @@ def correction_steps(view: OrderView, number: int) -> list[str]:
     for other in replaced_parcels(view, number):
         cancelled = view.fulfillments[other]
         steps.append(
-            Text(f"Unpack the cancelled parcel {other}, and put back ", format_units(cancelled.last_units), ".")
+            Text(
+                f"Unpack the cancelled parcel {other}, and put back ",
+                format_units(cancelled.last_units, view.placed.lines),
+                ".",
+            )
         )
         steps += printouts.discard_steps(cancelled, owner=f"parcel {other}'s")
     return steps
@@ -54,7 +58,7 @@ def text_steps(view: OrderView, number: int) -> list[str]:
         return []
     steps: list[str] = []
     if units := units_with_old_text(view, number):
-        steps.append(Text("Check ", format_units(units), " against the new text."))
+        steps.append(Text("Check ", format_units(units, view.placed.lines), " against the new text."))
     if questioned_units(view, number, "note"):
         steps.append("Read the note and the gift message again.")
     return steps
@@ -89,7 +93,9 @@ def change_to_check(view: OrderView, number: int) -> str:
         return ""
     surplus, lacking = _wrong_units(view, number)
     steps = [
-        Text(f"{verb} ", format_units(units)) for verb, units in (("take out", surplus), ("put in", lacking)) if units
+        Text(f"{verb} ", format_units(units, view.placed.lines))
+        for verb, units in (("take out", surplus), ("put in", lacking))
+        if units
     ]
     needs_newest_label = bool(steps) and parcel.labels > 1
     if not steps and parcel.needs_repacking():

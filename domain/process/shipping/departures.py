@@ -145,7 +145,6 @@ def _renumber_after_edits(
     if not (unplanned and view.order.edited_out):
         return None
     placed = view.placed
-    origins = editing.origins(placed)  # for each line, the line from which swaps derived it
     to_ship = _to_ship_in_other_parcels(view, number)
 
     # The old lines: units in the box that the order does not need under these numbers, because an edit removed them.
@@ -156,10 +155,10 @@ def _renumber_after_edits(
     uncovered = subtract_units(to_ship, unplanned)
     for surplus in owed_surplus(view).values():
         uncovered = subtract_units(uncovered, surplus)
-    _, new_units = editing.pair_by_sku(origins, old_units, uncovered, across_origins=False)
+    _, new_units = editing.pair_by_sku(placed, old_units, uncovered, across_origins=False)
     new_units = subtract_units(new_units, loose_components(placed.bundles, new_units))  # a bundle ships only whole
 
-    old_units, new_units = editing.pair_by_sku(origins, old_units, new_units, across_origins=False)
+    old_units, new_units = editing.pair_by_sku(placed, old_units, new_units, across_origins=False)
     if not old_units:
         return None
     return fulfillments.UnitsRenumbered(before=old_units, after=new_units, were_removed=True, at=context.now)

@@ -78,12 +78,16 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if is_retry and parcel.due:
         due = parcel.due
     started = after(view, changes).fulfillments[key.part]
+    variations = {line.number: line.variation for line in placed.lines if line.variation}  # the service gets no options
+    units = parcel.units
+    if variations:
+        units = tuple(replace(item, sku=variations.get(item.line, item.sku)) for item in units)
     request = outside.PickParcel(
         key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.warehouse(),
         person=decrypted_on_send(person_at(view.order, address=started.address, texts=started.texts)),
-        units=parcel.units,
+        units=units,
         service=placed.service,
         tracking=parcel.tracking or pickup_reference(view, key.part),
         due=due,

@@ -28,11 +28,11 @@ from orderwright.application.commands.result import (
     effect_text,
 )
 from orderwright.application.queries.display_formatting import counted
+from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused, reason_text
-from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import AwaitedPaymentReceived
 from orderwright.domain.redaction import redact_repr, unredacted
-from orderwright.domain.text import Text, join, upper_first
+from orderwright.domain.text import Text, join, name_of, upper_first
 from orderwright.domain.values import Units
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.formatting import readable
@@ -187,13 +187,13 @@ def _with_names(
     skus = {item.sku for field in _GOODS for item in getattr(effect, field)}
     names = context.runtime.queries.products.names(skus)
     if skus and isinstance(command, OrderCommand):
-        lines = context.order_view(command.order_id).placed.lines_by_number()
-        names |= {decode_id(line.sku): line.name for line in lines.values() if line.name}
+        names |= line_names(context.order_view(command.order_id))
     names |= entered or {}
 
     def named(item: Any) -> Any:  # noqa: ANN401 - both structs and dataclasses
         copy = structs.replace if isinstance(item, Units) else replace
-        return copy(item, sku=f"{names[item.sku]} ({item.sku})" if item.sku in names else item.sku)
+        name = name_of(names, item.sku, item.line if isinstance(item, Units) else 0)
+        return copy(item, sku=f"{name} ({item.sku})" if name else item.sku)
 
     goods: dict[str, Any] = {field: tuple(map(named, getattr(effect, field))) for field in _GOODS}
     return replace(effect, **goods)

@@ -12,7 +12,7 @@ from babel.dates import format_date
 from orderwright.application.queries import locale_formatting
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.currencies import EXPONENTS
-from orderwright.domain.text import TextValue, Wording, render
+from orderwright.domain.text import LineValue, TextValue, Wording, name_of, render
 
 _ENGLISH = Locale("en")
 _CODE_BEFORE_DIGIT = re.compile(r"(?:(?<=[A-Z])|(?<=[a-z]\.))(?=[0-9])")  # as in CHF and Cg.
@@ -56,7 +56,10 @@ def readable(zone: tzinfo, text: str, names: Mapping[str, str] | None = None) ->
             case TextValue(day=date() as on):
                 return day(on)
             case TextValue(sku=str(sku)) if names is not None:
-                name = f"{names[sku]} ({sku})" if names.get(sku) else sku
+                name = names.get(sku, "")
+                if isinstance(value, LineValue):
+                    name = value.name or name_of(names, sku, value.line)
+                name = f"{name} ({sku})" if name else sku
                 return name if value.quantity is None else f"{value.quantity} \N{MULTIPLICATION SIGN} {name}"
             case _:
                 return value.text

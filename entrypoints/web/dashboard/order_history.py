@@ -50,7 +50,8 @@ from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import parse_stream
 from orderwright.domain.text import Text, join
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, OrderLine
+from orderwright.domain.variations import display_name
 from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.display_text import actor_name, sentence, status
 
@@ -78,10 +79,9 @@ class Sentence(NamedTuple):
 
 def tell_story(view: OrderView, history: Sequence[RecordedEvent], zone: tzinfo, timeout: timedelta) -> list[Sentence]:
     """Return the sentences, oldest first. After `timeout`, a worker may assume that a parcel was delivered."""
-    lines = list(view.placed.lines_by_number().values())
-    for edit in view.order.edits:
-        lines += edit.request.ordered_lines()
-    names = {line.sku: line.name for line in lines if line.name}
+    lines = [line for edit in view.order.edits for line in edit.request.ordered_lines()]
+    lines += view.placed.lines_by_number().values()
+    names = {(line.number, line.sku): display_name(line) for line in lines}
     return list(_Story(view=view, zone=zone, names=names, timeout=timeout).tell(history))
 
 
@@ -118,11 +118,11 @@ def timeline(order: OrderDetail) -> Iterator[Row]:
 
 @dataclass(frozen=True, kw_only=True)
 class _Story(Formatter):
-    """Tells the events of the order `view`. `names` has the product names by encoded SKU."""
+    """Tells the events of the order `view`. `names` has the product names by line number and encoded SKU."""
 
     view: OrderView
     zone: tzinfo
-    names: Mapping[str, str]
+    names: Mapping[tuple[int, str], str]
     timeout: timedelta
 
     def tell(self, history: Sequence[RecordedEvent]) -> Iterator[Sentence]:
@@ -269,7 +269,10 @@ class _Story(Formatter):
             case datetime():
                 return formatting.time(self.zone, value)
             case tuple():
-                products = [(item.quantity, self.names.get(item.sku) or decode_id(item.sku)) for item in value]
+                products = []
+                for item in value:
+                    line = item.number if isinstance(item, OrderLine) else item.line
+                    products.append((item.quantity, self.names.get((line, item.sku)) or decode_id(item.sku)))
                 return " and ".join(f"{quantity} \N{MULTIPLICATION SIGN} {name}" for quantity, name in products)
             case _:
                 return str(value)

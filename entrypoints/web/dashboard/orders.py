@@ -30,6 +30,7 @@ from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 from orderwright.application.shipping.pick_list import order_texts
 from orderwright.application.shipping.pick_list_pages import packing
+from orderwright.application.stock.products import line_names
 from orderwright.application.submission import parse_ship_to
 from orderwright.application.translations.shop_details import address_lines
 from orderwright.domain.bundles import as_ordered
@@ -121,7 +122,7 @@ def show(context: RequestContext, order_id: str) -> Page:
             order, problems, has_failed_step=bool(dead_letters), has_excess=context.open_excess(view) > 0
         ),
         "failed_steps": failed_steps(view),
-        "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
+        "product_names": line_names(named),
         "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),
         "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),
         "returned": _returned(view),

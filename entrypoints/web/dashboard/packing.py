@@ -19,7 +19,7 @@ from orderwright.application.shipping.batch_types import Selection
 from orderwright.application.shipping.pick_list import order_texts
 from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.shipping.corrections import reprint_steps
@@ -27,6 +27,7 @@ from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.process.shipping.printouts import discard_steps
 from orderwright.domain.values import by_line
+from orderwright.domain.variations import keeps_product, named_sku
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
@@ -160,7 +161,10 @@ def _scan_item(context: RequestContext, box: _Box, code: str) -> str:
         raise CommandRefused("the parcel's contents have changed; empty the box and scan every item again")
     sku, quantity = _identify(context, box, code)
     scanned = by_line(parcel.units) if box.was_packed and is_packed(box.view, box.number) else box.scanned.copy()
-    wanted = {u.line: u.quantity - scanned[u.line] for u in parcel.units if decode_id(u.sku) == sku}
+    lines = box.view.placed.lines_by_number()
+    wanted = {
+        u.line: u.quantity - scanned[u.line] for u in parcel.units if keeps_product(lines[u.line], encode_id(sku))
+    }
     if quantity > (lacking := sum(wanted.values())):
         raise CommandRefused(f"too many; the parcel needs {lacking or 'no'} more of {sku}")
     remaining = quantity
@@ -180,14 +184,15 @@ def _scan_item(context: RequestContext, box: _Box, code: str) -> str:
 def _identify(context: RequestContext, box: _Box, code: str) -> tuple[str, int]:
     """Return the SKU and quantity of `CODE` or `QUANTITY*CODE`. Raise `CommandRefused` unless the parcel has the SKU."""
     placed, products = box.view.placed, context.runtime.settings.products
-    known = {decode_id(line.sku) for line in (*placed.lines, *placed.ordered_lines())}
+    of_line = {n: {decode_id(line.sku), decode_id(named_sku(line))} for n, line in placed.lines_by_number().items()}
+    known = set[str]().union(*of_line.values())
     skus, quantity = matching_skus(code, known, products), 1
     if not skus and (match := _WITH_QUANTITY.fullmatch(code)):
         skus, quantity = matching_skus(match[2], known, products), int(match[1])
     if len(skus) > 1:
         raise CommandRefused(f"{code} could be {' or '.join(skus)}; type the SKU, and have the product data corrected")
     sku = skus[0] if skus else code
-    contents = {decode_id(units.sku) for units in box.view.fulfillments[box.number].units}
+    contents = {each for units in box.view.fulfillments[box.number].units for each in of_line[units.line]}
     if skus and sku in contents:
         return sku, quantity
     if sku in {decode_id(bundle.line.sku) for bundle in placed.bundles}:

@@ -260,6 +260,7 @@ def shipping_page(context: RequestContext, plans: list[PlannedShipment], *, is_p
     skus = {units.sku for plan in planned for units in plan.result.effect.units}
     data = {
         "product_names": product_names(context, texts) | context.runtime.queries.products.names(skus),
+        "line_names": context.runtime.queries.products.names_in_orders(plan.shipment.order_id for plan in planned),
         "is_preview": is_preview,
         "lagging_shops": context.runtime.queries.lagging_shops() if is_preview else [],
         "to_pull": to_pull,

@@ -6,9 +6,8 @@ import orjson
 from werkzeug import Response
 
 from orderwright.application.orders.order_detail import OrderDetail
-from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import encode_id, validate_id
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import RequestContext, Route
 
@@ -53,7 +52,7 @@ def require_name(context: RequestContext, order_id: str, sku_field: str, name_fi
         return
     products = context.runtime.queries.products
     view = context.order_view(order_id)
-    own = line_names(view)
+    own = {decode_id(line.sku) for line in view.placed.lines_by_number().values() if line.name}
     if not own or sku in own or products.catalog_names([encode_id(sku)]):
         return
     reason = f"{sku} has no name yet; enter the name for emails and the packing slip"

@@ -25,6 +25,7 @@ from werkzeug.utils import redirect
 
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.display_formatting import counted, format_duration
+from orderwright.domain.text import name_of
 from orderwright.domain.values import major_units
 from orderwright.entrypoints.web.dashboard import display_text, formatting
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
@@ -179,5 +180,6 @@ def _environment(zone: tzinfo) -> Environment:
             lambda context, text, order_id="": formatting.readable(zone, text, _product_names(context, order_id))
         ),
     }
+    env.globals["name_of"] = name_of
     env.globals |= {"labels": display_text, "buttons": buttons, "version": _version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -194,21 +194,25 @@ class StockLines:
         handler = self.context.runtime.handler()
         actor = self.context.user.actor
         key = idempotency_key(self.context.request)
-        _, stock = handler.stock_handler(actor=actor, key=key, dry_run=True).context(commands)
-        for line, command in zip(lines, commands, strict=True):
+        stock_handler = handler.stock_handler(actor=actor, key=key, dry_run=True)
+        resolved = stock_handler.resolved(commands)
+        _, stock = stock_handler.context(resolved)
+        for line, command in zip(lines, resolved, strict=True):
             line.on_hand = stock.stock[command.stream()].on_hand
         if self.is_count:
             return self._review_counts(CountRun(handler, actor, key), cast("list[CountStock]", commands), lines)
         execute = partial(handler.execute, StockBatch(commands), actor=actor, key=key)
         effect = execute(dry_run=True).effect
-        changes = {change.sku: change.quantity for change in effect.stock}
-        new = [command for command in commands if command.sku in changes]
-        plans = type(commands[0]).plan(new, stock) if new else ()
-        notes = {command.sku: plan.notice for command, plan in zip(new, plans, strict=True)}
-        for line in lines:
-            line.change = changes.get(line.sku, 0)
-            line.note = notes.get(line.sku, "")
-            line.state = State.PENDING if line.change else State.REPEAT
+        new = []
+        for line, command, earlier in zip(lines, resolved, stock_handler.booked(commands), strict=True):
+            if earlier:
+                line.state = State.REPEAT
+            else:
+                new.append(command)
+        plans = type(new[0]).plan(new, stock) if new else ()
+        for line, command, plan in zip(self._in(State.PENDING), new, plans, strict=True):
+            line.change = line.units if isinstance(command, ReceiveStock) else -line.units
+            line.note = plan.notice or ("" if command.sku == line.sku else f"booked as {command.sku}")
         if receipts := [command for command in new if isinstance(command, ReceiveStock)]:
             self.similar_ids = similar_deliveries(receipts, stock)
         if len(new) < len(commands):

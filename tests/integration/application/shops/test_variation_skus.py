@@ -1,13 +1,18 @@
 """A variation's SKU means its parent's stock, also outside the shop's own orders."""
 
+from datetime import UTC
+
 import pytest
 
 from orderwright import commands as c
 from orderwright.application.intake.outcomes import AlreadyKnown
+from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.shipping.corrections import correction_steps
+from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.models import BundleComponent
 from tests.kit.orders import order_document
 from tests.kit.shop.connected import STAFF
@@ -74,7 +79,7 @@ def test_an_edit_swaps_some_packed_units_for_another_variation(shop):
     swap = Swap(line=1, sku="SHIRT-L", quantity=1)
     edit = c.EditOrder(shop.id(order), swap=[swap])
     assert [run(shop, edit, key="k").status for _ in range(2)] == ["applied", "duplicate"]
-    assert correction_steps(shop.view(order), 1)[-1:] == ["Put in 1 x SHIRT."]
+    assert correction_steps(shop.view(order), 1)[0] == "Take out 1 x SHIRT of line 1."
     assert (offered(shop), shop.problems()) == ((15, 15), [])
     assert goods(shop, shop.id(order)) == [("SHIRT", "Size: M"), ("SHIRT", "Size: L")]
 
@@ -124,3 +129,30 @@ def test_the_total_of_one_variation_does_not_overwrite_that_of_the_parent(shop):
             run(shop, command)
         assert refusal.value.field == "sku"
     assert offered(shop) == (18, 18)
+
+
+def test_the_last_units_can_be_swapped_for_another_variation(shop):
+    submit(shop, {"SHIRT-M": 18})
+    result = run(shop, c.EditOrder("a1", swap=[Swap(line=1, sku="SHIRT-L")]))
+    assert (result.effect.out_of_stock, levels(shop, "SHIRT").allocated, offered(shop)) == ((), 18, (0, 0))
+
+
+def test_a_page_names_each_variation_by_its_line(shop):
+    submit(shop, {"SHIRT-M": 2, "SHIRT-L": 1})
+    order = view(shop)
+    medium, large = readable(UTC, format_units(order.fulfillments[1].units), line_names(order)).split(", ")
+    assert medium.endswith("M (SHIRT)")
+    assert large.endswith("L (SHIRT)")
+
+
+def test_an_order_from_before_the_variation_was_known_needs_one_count_of_the_parent(shop):
+    shop.sql("DELETE FROM shop_variations")
+    submit(shop, {"SHIRT-M": 2})
+    assert (offered(shop), shop.problems()) == ((18, 18), [])
+    assert isinstance(submit(shop, {"SHIRT-M": 2}), AlreadyKnown)
+    run(shop, c.ShipParcel("a1", parcel=1, tracking="T1"))
+    follow(shop)
+    [item] = shop.items()
+    assert item.kind == "stock_check"
+    run(shop, c.CountStock(item.actions[0].warehouse, "SHIRT", 16))
+    assert (offered(shop), shop.problems()) == ((16, 16), [])
