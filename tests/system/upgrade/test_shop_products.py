@@ -7,7 +7,9 @@ from contextlib import ExitStack, closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.intake.outcomes import AlreadyKnown
 from tests.kit.fixtures.shops import FAKES
+from tests.kit.orders import order_document
 from tests.kit.program import Program
 from tests.kit.shop.connected import STAFF, ConnectedShop
 from tests.kit.shop.stock_history import follow, on_hand
@@ -18,14 +20,14 @@ OPTIONS = {"follow_stock": True, "publish_stock": True}
 
 
 class OlderShop(ConnectedShop):
-    """Release 0.6.0 works on the database until `upgrade`."""
+    """An earlier release works on the database until `upgrade`."""
 
-    def __init__(self, fake, server, folder, stack):
+    def __init__(self, fake, server, folder, stack, release=RELEASE_0_6_0):
         super().__init__(fake, server, "template0", stack)
         self.folder = folder
         shops = json.dumps({"main": fake.settings() | OPTIONS})
         self.environment = {"DATABASE_URL": self.url, "ORDERWRIGHT_SHOPS": shops}
-        self.release = checkout_release(RELEASE_0_6_0, folder / "old", self.environment)
+        self.release = checkout_release(release, folder / "old", self.environment)
         assert self.release.call("migrate", "up").code == 0
 
     def sync_before_upgrade(self):
@@ -93,3 +95,32 @@ def test_a_product_that_was_split_ships_its_orders_and_stays_split_until_a_count
         shop.pipeline.client.execute(c.CountStock("MAIN", counted, units, confirm=True))
     follow(shop)
     assert (on_hand(shop, "CUP", sku), shop.fake.available("CUP"), shop.problems()) == ([0, 17], 17, [])
+
+
+def test_an_open_order_for_a_variation_stays_a_duplicate_and_leads_to_a_count(postgres_server, tmp_path):
+    with closing(FAKES["woocommerce"](live=True)) as fake, ExitStack() as stack:
+        shop = OlderShop(fake, postgres_server.dsn, tmp_path, stack, release="b423f0e2")
+        fake.add_product("SHIRT", stock=30)
+        fake.add_variant("SHIRT-M", stock=None)
+        in_shop = fake.checkout({"SHIRT-M": 1})
+        assert shop.sync_before_upgrade().code == 0
+        order = order_document("old", {"sku": "SHIRT-M", "quantity": 2, "amount": 2000})
+        (tmp_path / "order.json").write_text(json.dumps(order), encoding="utf-8")
+        assert shop.release.call("submit", str(tmp_path / "order.json")).code == 0
+
+        shop.upgrade()
+        follow(shop)
+        client = shop.pipeline.client
+        assert isinstance(client.submit(order), AlreadyKnown)
+        client.submit(order | {"order_id": "new"})
+        shop.ship(in_shop, tracking="T1")
+        shop.work()
+        for order_id in ("old", "new"):
+            client.execute(c.ShipParcel(order_id, tracking=order_id))
+        shop.work()
+        follow(shop)
+        [item] = shop.items()
+        assert (item.kind, on_hand(shop, "SHIRT")) == ("stock_check", [27])
+        client.execute(c.CountStock(item.actions[0].warehouse, "SHIRT", 25))
+        follow(shop)
+        assert (fake.available("SHIRT"), shop.problems()) == (25, [])

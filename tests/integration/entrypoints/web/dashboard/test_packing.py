@@ -15,6 +15,7 @@ from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.variations import Variation
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -52,7 +53,8 @@ class Packer:
         order = order_document(order_id, *lines, shipping=0, ship_to=ADDRESS, token="tok_visa")
         recipes = {"set": (Component(sku="pot", quantity=1), Component(sku="cup", quantity=2))}
         placed = to_placed(parse_order(json.dumps(order | fields).encode()), datetime.now(UTC))
-        lines, bundles = expand_lines(placed.lines, recipes, len(lines) + 1)
+        variations = {sku: Variation(parent_sku="cup", name="", options=sku) for sku in ("red", "blue")}
+        lines, bundles = expand_lines(placed.lines, recipes, len(lines) + 1, variations)
         placed = replace(placed, lines=lines, bundles=bundles)
         self.shop.store.append([order_placed_request(placed, self.shop.store, self.shop.policy)])
         self.wait_for("PickAccepted", order_id=order_id)
@@ -196,3 +198,13 @@ def test_warehouse_staff_cannot_reveal_personal_data(packer):
     packer.submit()
     assert "Test Street" not in packer.browser.page("/order/o1?events=all").text
     assert "requires the operate role" in packer.browser.page("/order/o1?reveal=1", 409).text
+
+
+def test_the_sku_of_a_variation_counts_only_for_its_own_line(packer):
+    slip = packer.submit(lines=[{"sku": sku, "quantity": 1, "amount": 1000} for sku in ("red", "blue")])
+    before = packer.shop.event_types("o1")
+    for code in (slip, "blue", "blue"):
+        packer.scan(code)
+    assert packer.shop.event_types("o1") == before
+    packer.scan("red")
+    assert packer.shop.event_types("o1") != before

@@ -10,6 +10,7 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process import Policy
+from orderwright.domain.variations import Variation
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit import stock_exports
 from tests.kit.postgres.projections import catch_up
@@ -280,3 +281,10 @@ def test_a_workbook_is_not_read_beyond_the_limit(staff):
     file = stock_exports.workbook([["sku", "qty"], *[["cup", 1]] * 1001, ["pot", 77]])
     with_damaged_last_row = stock_exports.edit_xml(file, b"<v>77</v>", b"<v>x</v>")
     assert "the limit is 1,000 lines" in text(review(staff, "receive", with_damaged_last_row, delivery="D1"))
+
+
+def test_a_delivery_of_two_variations_is_added_to_their_parent(shop, staff):
+    variations = {sku: Variation(parent_sku="cup", name="", options=sku) for sku in ("red", "blue")}
+    shop.store.bundles.save_variations("main", variations, ())
+    staff.confirm(review(staff, "receive", "red\t4\nblue\t4", delivery="D1", new_skus="on"))
+    assert on_hand(shop) == (58, 10)
