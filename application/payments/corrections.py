@@ -5,6 +5,7 @@ A reversal leaves the order as if the payment had never been recorded, unless so
 | Since the payment | The reversal |
 |---|---|
 | The shop has repaid money that it would not have owed without it | Is refused |
+| A connected shop has reported the whole payment | Is refused |
 | It has ended the wait for a transfer | Holds the unshipped goods again, with a new deadline |
 | A parcel has left, or a claim was settled, with less cash on delivery | Leaves that cash open like an invoice |
 | Staff have kept an excess that it caused | Cancels that excess |
@@ -24,6 +25,7 @@ from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.context import Changes, after, on_process
 from orderwright.domain.process.core.events import AwaitedPaymentReceived, ExcessKept, RecordedPaymentReversed
+from orderwright.domain.process.core.shop_connection import PAID_TWICE
 from orderwright.domain.process.payments.amount_due import is_held_for_transfer
 from orderwright.domain.process.payments.steps import needs_transfer_hold, place_transfer_hold
 from orderwright.domain.redaction import redact_repr
@@ -75,6 +77,7 @@ class ReversePayment(OrderCommand):
             at=context.now,
         )
         changes = on_process(view, event)
+        _refuse_if_paid_in_shop(after(view, changes))
         if _must_wait_again(after(view, changes), earlier):
             changes += place_transfer_hold(view, context)
         return changes
@@ -162,7 +165,7 @@ def open_excess(view: OrderView, history: Sequence[RecordedEvent]) -> int:
         if not step.after.process.receipts:
             continue
         owed = outside_account(step.after).unsent
-        if any(map(step.find, (AwaitedPaymentReceived, RecordedPaymentReversed, ExcessKept))):
+        if step.find(AwaitedPaymentReceived) or step.find(RecordedPaymentReversed) or step.find(ExcessKept):
             excess += owed - outside_account(step.before).unsent
         excess = max(0, min(excess, owed))
     return excess
@@ -189,6 +192,14 @@ def _refuse_if_repaid(view: OrderView, earlier: OrderView, amount: int) -> None:
                 view.money(amount - account.unsent),
                 " from the customer, and record that as an overpayment",
             )
+        )
+
+
+def _refuse_if_paid_in_shop(view: OrderView) -> None:
+    is_paid_online = any(conflict.cause == PAID_TWICE for conflict in view.process.shop.conflicts)
+    if view.process.shop.reports_payment() or (is_paid_online and outside_account(view).awaited):
+        raise CommandRefused(
+            "the shop has since reported the whole payment; it counts only once, so there is nothing to reverse"
         )
 
 

@@ -15,6 +15,7 @@ from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.core.shop_connection import PAID_TWICE
 
 
 def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
@@ -50,7 +51,7 @@ def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
         draft.conflict(
             "the shop shows an online payment, but a payment was already recorded here; it counts once, so check "
             "whether the customer has paid twice",
-            once_per="paid-twice",
+            once_per=PAID_TWICE,
             holds_goods=False,
         )
     return bool(account.received) and not account.awaited

@@ -4,6 +4,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.reports.sales import sales_rows
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from tests.kit.reports import ALL_DAYS, movements
 from tests.kit.shop.connected import STAFF
@@ -57,6 +58,29 @@ def test_an_invoice_is_open_until_staff_record_it_and_a_refund_lowers_it(shop, i
     record(shop, invoice, TOTAL - CUP)
     assert money(shop, invoice) == ([TOTAL - CUP], 0, 0)
     assert (shop.items(), sales(shop)) == ([], TOTAL - CUP)
+
+
+def test_staff_reverse_a_payment_and_keep_the_excess_of_the_real_one(shop, invoice):
+    ship(shop, invoice)
+    record(shop, invoice, TOTAL)
+    shop.execute(c.ReversePayment, invoice)
+    assert money(shop, invoice) == ([TOTAL, -TOTAL], TOTAL, 0)
+    shop.execute(c.CollectPayment, invoice, how="elsewhere", amount=3000, excess=21)
+    shop.execute(c.KeepExcess, invoice, amount=21)
+    assert money(shop, invoice) == ([TOTAL, -TOTAL, 3000], 0, 0)
+    assert (shop.items(), sales(shop)) == ([], TOTAL)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("recorded", [1000, TOTAL])
+def test_a_reversal_does_not_reopen_an_invoice_that_was_paid_online(shop, invoice, recorded):
+    ship(shop, invoice)
+    record(shop, invoice, recorded)
+    shop.fake.pay_by_card(invoice)
+    shop.settle()
+    with pytest.raises(CommandRefused):
+        shop.execute(c.ReversePayment, invoice)
+    assert money(shop, invoice)[1:] == (0, 0)
 
 
 @pytest.mark.parametrize("recorded", [0, 1000, TOTAL])

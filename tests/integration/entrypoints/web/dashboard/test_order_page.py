@@ -311,11 +311,11 @@ def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="25", excess="0.01")
     assert "keep the excess" in staff.browser.page("/settle/o1?item=outside-1").text
     staff.browser.submit("/order/o1", "/keep-excess/")
-    assert "kept an excess of €0.01" in text(staff.html())
+    assert "kept as an excess €0.01" in text(staff.html())
     assert "/keep-excess/" not in staff.html()
     assert "Payment 1, €25.00, recorded" in text(staff.browser.page("/reverse-payment/o1").text)
     staff.browser.submit("/order/o1", "/reverse-payment/", number="1")
-    assert "reversed a recorded payment of €25.00" in text(staff.html())
+    assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())
     assert "/reverse-payment/" not in staff.html()
 
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
@@ -323,6 +323,7 @@ def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli
     assert CliRunner().invoke(app, "payments keep-excess o1 --amount 0.20").exit_code == 0
     assert "valid numbers: 2 (" in CliRunner().invoke(app, "payments reverse o1").stderr
     assert "24.99 is still to pay" in CliRunner().invoke(app, "payments reverse o1 --number 2").stderr
+    assert staff.pipeline.client.execute(c.ReversePayment("o1", number=2)).status == "no_change"
 
 
 def test_staff_record_an_excess_in_the_dashboard_the_cli_and_the_client(staff, monkeypatch):
