@@ -209,9 +209,8 @@ class SyncShopOrder(OrderCommand):
         debt = refund_requests.review_debt(
             draft, order, followed.refunds, self.restore, has_failed=self.has_refund_failed
         )
-        refund = None
-        if debt.due and self.may_refund:
-            refund = refund_requests.record_request(draft, order, debt.due)
+        refund = refund_requests.record_request(draft, order, debt.due) if debt.due and self.may_refund else None
+        if refund:
             debt = debt.as_sent()
         has_work = bool(report) or draft.view.has_unshipped_goods()
         has_shipped_all = bool(draft.view.process.shop.reports) and not has_work

@@ -259,9 +259,6 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
             unshipped[key] = min(line.current_quantity, max(assigned[key], line.current_quantity - shipped[key]))
     payment = _payment(order)
     financial_status = order.display_financial_status
-    method = _payment_method(order)
-    pays_later = any(map(settings.pays_later, [method, *method.split(" + ")]))
-    ships_unpaid = settings.include_unpaid or pays_later
     is_ignored_test = order.test and not settings.include_test_orders
     if is_ignored_test:
         verdict = _Verdict("ignored", "a test order")
@@ -273,7 +270,7 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         verdict = _unshipped_verdict(
             order,
             [each for each in assignments if unshipped[each.line]],
-            payment._replace(is_paid=True) if ships_unpaid and financial_status == "PENDING" else payment,
+            payment._replace(is_paid=True) if _ships_unpaid(order, settings) else payment,
             is_routed=all(units <= assigned[key] for key, units in unshipped.items()),
         )
     else:
@@ -306,8 +303,8 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         shipments=shipments,
         currency=order.current_total_price_set.presentment_money.currency_code,
         collected=financial_status in _COLLECTED,
-        pays_later=pays_later,
-        payment_method=method,
+        pays_later=_pays_later(order, settings),
+        payment_method=_payment_method(order),
         received=payment.received,
         uncaptured=payment.uncaptured,
         refunded=payment.refunded,
@@ -436,6 +433,15 @@ def _counter_movements(order: _Order, lines: dict[str, _Line], location: str) ->
 def _paid_at(order: _Order) -> datetime | None:
     payments = [each for each in order.transactions if each.kind != "REFUND" and each.status == "SUCCESS"]
     return min((each.processed_at for each in payments if each.processed_at), default=None)
+
+
+def _ships_unpaid(order: _Order, settings: ShopSettings) -> bool:
+    return order.display_financial_status == "PENDING" and (settings.include_unpaid or _pays_later(order, settings))
+
+
+def _pays_later(order: _Order, settings: ShopSettings) -> bool:
+    method = _payment_method(order)
+    return any(map(settings.pays_later, [method, *method.split(" + ")]))
 
 
 def _payment_method(order: _Order) -> str:

@@ -316,3 +316,13 @@ def test_a_state_is_named_or_omitted_and_the_check_names_products_without_failin
     assert {each.state for each in found} == {"warn"}
     assert "no SKU" in found[0].why
     assert (found[-1].why.endswith(M), "follow_stock" in found[-1].fix) == (True, True)
+
+
+def test_the_check_lists_the_payment_methods_and_warns_about_an_unknown_one(connect, platform):
+    method = "bacs" if platform == "woocommerce" else "Bank Deposit"
+    shop = connect(pay_later_methods=[method, "misspelled"])
+    shop.fake.checkout({"CUP": 1}, paid=False)
+    listed, unknown = (each for each in findings(shop) if each.check == "payment methods")
+    assert (listed.state, unknown.state) == ("ok", "warn")
+    assert repr(method) in listed.why
+    assert "misspelled" in unknown.why

@@ -1,0 +1,75 @@
+"""After an upgrade, a shop's paid orders stay paid, and its unpaid ones follow the rules of direct orders."""
+
+import csv
+import json
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+
+from tests.kit.program import Program
+from tests.kit.servers.woocommerce import FakeWooCommerce
+from tests.system.upgrade.installation import Installation
+from tests.system.upgrade.releases import checkout_release
+
+LAST_WITH_ASSUMED_PAYMENTS = "b423f0e2"
+
+
+def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database, simulator, tmp_path):
+    with closing(FakeWooCommerce(live=True)) as shop:
+        settings = shop.settings() | {"include_unpaid": True, "ship_statuses": ["processing", "on-hold"]}
+        settings["emails"] = "orderwright"
+        environment = {
+            "DATABASE_URL": empty_database,
+            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+            "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
+            "ORDERWRIGHT_SHOPS": json.dumps({"main": settings}),
+        }
+        old = Installation(checkout_release(LAST_WITH_ASSUMED_PAYMENTS, tmp_path / "old", environment), empty_database)
+        shops = json.dumps({"main": settings | {"pay_later_methods": ["bacs"]}})
+        new = Installation(Program(tmp_path, environment | {"ORDERWRIGHT_SHOPS": shops}), empty_database)
+        old.run("migrate up")
+        shop.add_product("CUP", stock=50)
+        old.run("stock receive MAIN CUP 50 --delivery D-1")
+        paid_invoice, open_invoice = (shop.checkout({"CUP": 2}, method="bacs", paid=paid) for paid in (True, False))
+        paid_cash, open_cash = (shop.checkout({"CUP": 2}, method="cod") for _ in range(2))
+        with old.program.running("worker") as worker:
+            ship(old)
+            ship(old, paid_cash)
+            worker.stop()
+        assumed = [(paid_invoice, "Bank transfer", "24.90"), (paid_cash, "Cash on delivery", "24.90")]
+        assert receipts(old) == assumed
+        mails = simulator.rows("SELECT * FROM mails")
+
+        new.run("migrate up")
+        with new.program.running("worker"), new.program.running("projector"):
+            for order in shop.orders:
+                shop.set_status(str(order), shop.orders[order]["status"])
+            ship(new)
+            assert simulator.rows("SELECT * FROM mails") == mails
+            ship(new, paid_invoice, open_invoice, open_cash)
+            assert {order["status"] for order in shop.orders.values()} == {"completed"}
+            assert receipts(new) == assumed
+            for order in (open_invoice, open_cash):
+                new.run(f"orders collect {order} --how elsewhere --amount 24.90")
+            assert [order for order, *_ in receipts(new)] == [paid_invoice, paid_cash, open_invoice, open_cash]
+            new.await_workers()
+            new.attention()
+        new.run("replay --verify")
+
+
+def ship(installation, *orders):
+    """Ship the orders, and synchronize with the shop."""
+    for order in orders:
+        installation.run(f"parcels shipped {order} --tracking 1Z{order}")
+    for _ in range(2):
+        installation.await_workers()
+        installation.run(f"shops sync main --since {day(-1)}")
+    installation.await_workers()
+
+
+def receipts(installation):
+    report = installation.run(f"report movements --from {day(-1)} --to {day(1)} --output csv").out
+    return [(row["order_id"], row["payment_method"], row["net"]) for row in csv.DictReader(report.splitlines())]
+
+
+def day(offset):
+    return f"{datetime.now(UTC) + timedelta(days=offset):%F}"
