@@ -318,7 +318,6 @@ def test_a_state_is_named_or_omitted_and_the_check_names_products_without_failin
     assert (found[-1].why.endswith(M), "follow_stock" in found[-1].fix) == (True, True)
 
 
-@any_storage
 def test_the_check_lists_the_payment_methods_and_warns_about_an_unknown_one(connect, platform):
     method = "bacs" if platform == "woocommerce" else "Bank Deposit"
     shop = connect(pay_later_methods=[method, "misspelled"])
