@@ -20,6 +20,8 @@ LINE_2 = {
     "discount?": "count",
     "share?": "change",
     "weight_g?": "count",
+    "variation?": "key",
+    "options?": "nonblank",
     "digital?": "flag",
     "line_id?": "nonblank",
 }
