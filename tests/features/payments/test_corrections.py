@@ -9,6 +9,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.amount_due import expected_transfer
+from orderwright.domain.process.payments.awaited_payment import invoice_in_question
 from orderwright.domain.process.payments.cash_on_delivery import amount_to_collect
 from tests.kit.parameters import slow_after
 from tests.kit.payments.accounts import run
@@ -92,7 +93,7 @@ def test_a_reversed_payment_does_not_answer_whether_a_lowered_invoice_was_paid(s
     pay(shop)
     shop.do(c.CancelOrder(ORDER, lines={1: 1}))
     shop.do(REVERSE)
-    assert shop.items() == ["invoice-1000"]
+    assert invoice_in_question(shop.view(ORDER)) == 4390
 
 
 def test_an_unshipped_order_waits_for_its_transfer_again_with_a_new_deadline(shop):
