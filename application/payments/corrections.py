@@ -165,7 +165,8 @@ def open_excess(view: OrderView, history: Sequence[RecordedEvent]) -> int:
         if not step.after.process.receipts:
             continue
         owed = outside_account(step.after).unsent
-        if step.find(AwaitedPaymentReceived) or step.find(RecordedPaymentReversed) or step.find(ExcessKept):
+        [(_, event)] = step.events
+        if isinstance(event, AwaitedPaymentReceived | RecordedPaymentReversed | ExcessKept):
             excess += owed - outside_account(step.before).unsent
         excess = max(0, min(excess, owed))
     return excess
