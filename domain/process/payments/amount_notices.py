@@ -14,7 +14,7 @@ Refunds, returns, claims, withdrawn refunds, payments, edits and cancellations a
 
 from orderwright.domain.order import EditRequested
 from orderwright.domain.order.prices import kept_units
-from orderwright.domain.process.accounts import payer
+from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.core.context import Changes, Context, after, on_process
 from orderwright.domain.process.core.events import AmountNoticePrepared
@@ -33,7 +33,7 @@ def prepare_notice(before: OrderView, changes: Changes, context: Context) -> Cha
     if _decisions(view) == _decisions(before) or not _gets_notices(view):
         return ()
     amount = balance(view).awaited
-    if amount == balance(before).awaited or _may_be_payout(before, view):
+    if amount == balance(before).awaited - _newly_collected(before, view) or _may_be_payout(before, view):
         return ()
     is_needless = _has_own_email(before, view) if amount else _ends_without_notice(before, view)
     return () if is_needless else on_process(view, AmountNoticePrepared(amount=view.money(amount), at=context.now))
@@ -59,6 +59,14 @@ def _gets_notices(view: OrderView) -> bool:
     if (read and read.shop_sends_emails) or view.returns.link or payer.reshipped_cash(view):
         return False
     return awaited_payment.is_confirmed(view)
+
+
+def _newly_collected(before: OrderView, view: OrderView) -> int:
+    """Return the cash of the parcels whose delivery these changes prove, as the receipt of a return does."""
+    if not before.placed.cash_on_delivery:
+        return 0
+    awaited = {n: cash for n, cash in parcel_cash.shares(before).items() if payer.is_awaited_parcel(before, n)}
+    return sum(cash for number, cash in awaited.items() if parcel_cash.has_arrived(view, number))
 
 
 def _may_be_payout(before: OrderView, view: OrderView) -> bool:

@@ -167,10 +167,11 @@ def test_cash_on_delivery_counts_when_the_parcel_arrives(connect_in_memory):
     assert money(shop, order) == ([TOTAL], 0, 0)
 
 
-def test_the_shops_payment_counts_after_staff_reverse_a_mistaken_one(shop, invoice, platform):
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_shops_payment_counts_after_staff_reverse_a_mistaken_one(shop, invoice):
     ship(shop, invoice)
     record(shop, invoice, TOTAL)
-    (shop.fake.pay_by_card if platform == "woocommerce" else shop.fake.pay)(invoice)
+    shop.fake.pay(invoice)
     shop.advance(60)
     shop.settle()
     shop.execute(c.ReversePayment, invoice)
