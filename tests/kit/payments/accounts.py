@@ -211,6 +211,8 @@ class Account:
         """Let 15 days pass without a report. Only a parcel that collects no cash then counts as delivered."""
         if not self._parcels("in_transit"):
             return
+        if "transfer" in self.options and self.unshipped:  # after a reversal, the new deadline would cancel the rest
+            self.pay()
         self.shop.advance(days=15)
         for parcel in self._parcels("in_transit"):
             is_delivered = self.shop.view(parcel.order_id).fulfillments[parcel.number].delivered
