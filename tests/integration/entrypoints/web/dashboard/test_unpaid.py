@@ -164,7 +164,8 @@ def test_wrong_input_records_nothing_and_keeps_the_filter(shop):
     refused = review(shop, "o1", o1="ten", path=f"{UNPAID}&id_prefix=o1")
     assert refused.status_code == 409
     fields = ParsedPage(refused.text).forms[-1][1]
-    assert {name: value for name, value in fields.items() if ":" in name} == {"order:o1": "0-2499", "amount:o1": "ten"}
+    row = {name: value for name, value in fields.items() if ":" in name}
+    assert row == {"order:o1": "0-2499", "amount:o1": "ten", "date:o1": "", "reference:o1": ""}
     assert awaited(shop) == [2499] * 3
 
 
