@@ -110,7 +110,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     _mutant(
         *("M11", "attempts are counted in memory", "carrier_down", "K21 K23"),
-        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=3),
+        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=4),
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
         Edit(
             JOB_QUEUE,
