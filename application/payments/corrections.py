@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import positive
 from orderwright.application.ports.store import RecordedEvent
@@ -154,6 +155,11 @@ class KeepExcess(OrderCommand):
 def reversible_payments(view: OrderView) -> dict[int, AwaitedPaymentReceived]:
     """Return the recorded payments that are not reversed, by number."""
     return {number: each for number, each in enumerate(view.process.receipts, start=1) if each.amount.amount}
+
+
+def read_open_excess(handler: CommandHandler, view: OrderView) -> int:
+    """Return the order's `open_excess`. Only an order with a recorded payment needs a query."""
+    return open_excess(view, handler.store.read_orders([view.order_id])) if view.process.receipts else 0
 
 
 def open_excess(view: OrderView, history: Sequence[RecordedEvent]) -> int:

@@ -13,7 +13,7 @@ from werkzeug import Request, Response
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
 from orderwright.application.orders.order_detail import OrderDetail
-from orderwright.application.payments.corrections import open_excess
+from orderwright.application.payments.corrections import read_open_excess
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView
@@ -99,10 +99,8 @@ class RequestContext:
         return order
 
     def open_excess(self, view: OrderView) -> int:
-        """Return the excess that staff can keep. Only an order with a recorded payment needs a query."""
-        if not view.process.receipts:
-            return 0
-        return open_excess(view, self.runtime.handler().store.read_orders([view.order_id]))
+        """Return the excess that staff can keep."""
+        return read_open_excess(self.runtime.handler(), view)
 
     def order_view(self, order_id: str) -> OrderView:
         """Load only the state of an order, as a command sees it."""

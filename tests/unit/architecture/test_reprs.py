@@ -29,6 +29,7 @@ NOT_SENSITIVE = {
     "TableMapping.ship_to",
     "TemplateFile.text",
     "TextValue.text",
+    "LineValue.text",  # inherited from `TextValue`
     "Translator.texts",
     "Wording.text",
     "_Tracking.company",
