@@ -70,6 +70,7 @@ def _settle(view: OrderView, paid: OrderView, refund: ReturnRefundedInShop, note
     reviewed = read.reviewed_debt + approved if read.sends_refunds else 0
     new_read = replace(read, explained=read.explained + min(explained, available), reviewed_debt=reviewed, at=now)
     # The shop's refund pays this settlement, so it must not also lower the settlement's limit.
-    shop = replace(paid.process.shop, refunded=paid.process.shop.refunded - approved)
+    read_before = replace(read, repaid=max(0, read.repaid - approved))
+    shop = replace(paid.process.shop, refunded=paid.process.shop.refunded - approved, last_read=read_before)
     paid = replace(paid, process=replace(paid.process, shop=shop))
     return (*settle(view, paid, refund.number, terms), (process_stream(paid.order_id), (repayment, new_read)))
