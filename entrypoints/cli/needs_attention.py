@@ -108,5 +108,7 @@ def print_items(cli: Cli, rows: list[dict[str, Any]]) -> None:
 
 def command_lines(row: dict[str, Any]) -> list[str]:
     """Return the commands of an item's row, the recommended one first. A shell comment gives a command's condition."""
-    conditions = {row["command"]: None} | {action["command"]: action["when"] for action in row["actions"]}
-    return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in conditions.items()]
+    choices = [(action["command"], action["when"]) for action in row["actions"]]  # a command can have two conditions
+    recommended = next((choice for choice in choices if choice[0] == row["command"]), (row["command"], None))
+    distinct = dict.fromkeys([recommended, *choices])
+    return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in distinct]

@@ -14,6 +14,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Condition
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.values import by_line
+from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.example_edits import TOKEN
 from tests.kit.shop.shop import Shop
@@ -42,6 +43,13 @@ def test_an_unrelated_refund_is_not_deducted(stocked):
     stocked.do(c.RefundOrder("o1", amount=300))
     assert Clerk(stocked, UnrelatedRefund()).work_through("o1") == []
     assert stocked.amounts("refunds") == [300, 1000]
+
+
+def test_the_cli_prints_a_deduction_that_applies_in_either_case_with_and_without_its_condition(lost):
+    lost.do(c.RefundOrder("o1", amount=300))
+    [item] = order_items(lost.view("o1"))
+    conditional = f"{item.command}  # if {Condition.UNRELATED_REFUND.clause}"
+    assert command_lines(item_row(item))[:2] == [item.command, conditional]
 
 
 def test_a_total_loss_refunds_the_rest_of_the_payment_after_an_unrelated_refund(lost):
