@@ -85,6 +85,8 @@ def record_refunds(
     reduction = last_read.total - details.total if last_read.total else 0  # a total of 0 is unknown
     repaid = _repaid_by_refunds(draft, order, new_refund.amount)
     explained = _explained_with(draft, repaid)
+    if new_refund.amount and repaid and returns.has_repayment_only_here(draft):
+        _check_refund_after_repayment(draft, order, new_refund)
     no_longer_owed = _no_longer_owed(draft, order, payment, repaid=repaid, reduction=reduction)
     is_credit = last_read.is_paid_later and _paid_back(draft, new_refund.amount, explained) < new_refund.amount
     settle_debt(draft, no_longer_owed, refund_to_announce=0 if shop_sends_emails or is_credit else new_refund.amount)
@@ -213,6 +215,23 @@ def _paid_back(draft: Draft, new_refund: int, explained: int) -> int:
         return 0
     view = draft.with_read(replace(draft.last_read, explained=explained))
     return min(new_refund, _final_account(view).unsent)
+
+
+def _check_refund_after_repayment(draft: Draft, order: OrderSnapshot, new_refund: Money) -> None:
+    """Ask staff if the refund can be either the shop's record of their repayment or another repayment."""
+    if owed := min(new_refund.amount, outside_account(draft.initial).unsent):
+        outcome = (
+            f"repaying {format_money(draft.view.money(owed))} that was still owed; if it only records your earlier "
+            "repayment, pay the customer that amount now"
+        )
+    elif returns.may_name_other_units(draft, order, new_refund.amount):
+        outcome = (
+            "the repayment that you recorded here; if it is for other units, refund them here too, and record that as "
+            "settled without paying twice"
+        )
+    else:
+        return
+    draft.conflict(f"the shop's refund of {format_money(new_refund)} counts as {outcome}", holds_goods=False)
 
 
 def _may_cover_a_unit(view: OrderView, refunded: int) -> bool:

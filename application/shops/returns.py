@@ -88,6 +88,26 @@ def refunded_for_other_goods(draft: Draft, order: OrderSnapshot, new_refund: int
     return sum(_paid_for(order.refunds, _newly_named(order, new_refund) & _without_debt(draft, order, new_refund)))
 
 
+def has_repayment_only_here(draft: Draft) -> bool:
+    """Return whether staff have repaid goods of an order that is paid later, and the shop shows no refund for that.
+
+    The shop's refund of such an order sends no money, so staff may enter one only to record their repayment.
+    """
+    if not draft.last_read.is_paid_later:
+        return False
+    account = outside_account(draft.initial)
+    in_shop = max(draft.last_read.explained, draft.initial.process.settled_by_connector)
+    return account.settled - account.overpaid - in_shop > rounding_tolerance(draft.view)
+
+
+def may_name_other_units(draft: Draft, order: OrderSnapshot, new_refund: int) -> bool:
+    """Return whether a new refund that counts for units refunded here can be for other units of the same lines."""
+    refunded_here = draft.totals(eligibility.units_of(draft.view, refunded_units(draft.view)))
+    without_debt = _without_debt(draft, order, new_refund)
+    others = draft.shipped() - refunded_here - without_debt
+    return bool((_newly_named(order, new_refund) - without_debt) & others)
+
+
 def refunded_for_cancelled_units(draft: Draft, order: OrderSnapshot) -> int:
     """Return what the shop has refunded for the units of a line beyond all those that have shipped or will."""
     kept = draft.kept()
@@ -184,14 +204,15 @@ def _taken_back(draft: Draft, order: OrderSnapshot) -> Counter[str]:
 def _without_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> Counter[str]:
     """Return the refunded shipped units, except those whose refund staff have approved here.
 
-    A refund that was made after all debts had been repaid is for none of those.
+    A refund that was made after all debts had been repaid is for none of those, unless it can be the shop's record of
+    that repayment.
     """
     view = draft.view
     taken_back = _taken_back(draft, order)
     units = taken_back - draft.totals(eligibility.units_of(view, refunded_units(view)))
     repayments = draft.initial.process.repayments
     is_after_repayment = repayments and order.refunds and order.refunds[-1].at > repayments[-1].at
-    if is_after_repayment and outside_account(draft.initial).unsettled <= 0:
+    if is_after_repayment and outside_account(draft.initial).unsettled <= 0 and not has_repayment_only_here(draft):
         units |= taken_back & _newly_named(order, new_refund)
     return units
 

@@ -176,3 +176,78 @@ def test_the_shops_payment_counts_after_staff_reverse_a_mistaken_one(shop, invoi
     shop.settle()
     shop.execute(c.ReversePayment, invoice)
     assert money(shop, invoice) == ([TOTAL, -TOTAL, TOTAL], 0, 0)
+
+
+def return_and_repay(shop, order, line):
+    shop.execute(c.CreateReturn, order, lines={line: 1})
+    shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="refund")
+    shop.follow_advice(order, kinds={"money_owed"})
+    shop.settle()
+    shop.advance(60)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("restock", [False, True])
+@pytest.mark.parametrize("paid", [TOTAL - 100, TOTAL])
+def test_a_repayment_that_staff_also_enter_in_the_shop_counts_once(shop, invoice, paid, restock):
+    ship(shop, invoice)
+    record(shop, invoice, paid)
+    return_and_repay(shop, invoice, line=2)
+    emails = shop.emails()
+    shop.fake.refund(invoice, {"TEA": 1}, manually=True, restock=restock)
+    assert money(shop, invoice) == ([paid, TOTAL - TEA - paid], 0, 0)
+    assert (shop.items(), sales(shop), shop.emails()) == ([], TOTAL - TEA, emails)
+
+
+@only_woocommerce
+def test_a_refund_of_other_goods_after_a_repayment_is_another_repayment(shop, invoice):
+    ship(shop, invoice)
+    record(shop, invoice, TOTAL)
+    return_and_repay(shop, invoice, line=2)
+    shop.fake.refund(invoice, {"CUP": 1}, manually=True, restock=False)
+    assert (money(shop, invoice), shop.items()) == (([TOTAL, -TEA, -CUP], 0, 0), [])
+
+
+@only_woocommerce
+def test_staff_decide_whether_a_refund_after_a_repayment_is_for_another_unit(shop, invoice):
+    ship(shop, invoice)
+    record(shop, invoice, TOTAL)
+    return_and_repay(shop, invoice, line=1)
+    shop.fake.refund(invoice, {"CUP": 1}, manually=True)
+    assert money(shop, invoice) == ([TOTAL, -CUP], 0, 0)
+    assert [item.kind for item in shop.items()] == ["shop_change"]
+    shop.execute(c.RefundOrder, invoice, lines={1: 1})
+    [owed] = [item for item in shop.items(invoice) if item.kind == "money_owed"]
+    shop.execute(c.SettleMoneyOwed, invoice, item=owed.key, note="bank transfer")
+    shop.follow_advice(invoice)
+    assert (money(shop, invoice), shop.items()) == (([TOTAL, -CUP, -CUP], 0, 0), [])
+
+
+@only_woocommerce
+def test_staff_check_a_refund_that_can_be_for_a_repaid_debt_or_an_open_one(shop, invoice):
+    ship(shop, invoice)
+    record(shop, invoice, TOTAL)
+    return_and_repay(shop, invoice, line=1)
+    shop.execute(c.RefundOrder, invoice, lines={1: 1})
+    shop.fake.refund(invoice, {"CUP": 1}, manually=True, restock=False)
+    assert money(shop, invoice) == ([TOTAL, -CUP, -CUP], 0, 0)
+    assert [item.kind for item in shop.items()] == ["shop_change"]
+
+
+@only_woocommerce
+@pytest.mark.parametrize(("method", "paid"), [("bacs", 0), ("bacs", 2500), ("bacs", TOTAL), ("cod", TOTAL)])
+def test_the_shops_refund_of_most_of_the_price_settles_its_return(connect_in_memory, method, paid):
+    shop = connect_in_memory(settings=STAFF, pay_later_methods=["bacs"], include_unpaid=True, follow_stock=True)
+    order = shop.fake.checkout({"CUP": 2, "TEA": 1}, method=method, paid=False)
+    shop.fake.set_status(order, "processing")
+    shop.settle()
+    ship(shop, order)
+    if method == "cod":
+        shop.execute(c.RecordDelivery, order, parcel=1, outcome="delivered")
+    elif paid:
+        record(shop, order, paid)
+    shop.fake.refund(order, {"CUP": 2}, manually=True)
+    price = TOTAL - 2 * CUP
+    assert money(shop, order) == (([paid, price - paid], 0, 0) if paid else ([], price, 0))
+    assert shop.view(order).returns.by_number[1].settlement
+    assert (shop.items(), sales(shop)) == ([], price)
