@@ -67,8 +67,8 @@ class OrderLine(PublicStruct, frozen=True, kw_only=True, omit_defaults=True, gc=
     `edit` is the number of the edit that appended the line. For a swap, `replaces` is the number of the original line,
     whose personalization it keeps, even after several swaps. `bundle`, `edit` and `replaces` are 0 if unused.
 
-    If the line named a variation that uses its parent's stock, `sku` is the parent's. `variation` is then the SKU that
-    was named, and `options` describes it, such as `Size: M`.
+    If the line named a variation that uses its parent's stock, `variation` is its SKU, and `options` describes it, such
+    as `Size: M`. The stored `sku` is then the parent's, but rules and consumers of events get the variation's.
     """
 
     number: int

@@ -1,16 +1,17 @@
 """Variations: products that have their own SKU in a shop, but use the stock of their parent.
 
 A line that names one is stored with the parent's SKU, so stock, parcels and returns need no rule for variations. The line
-also keeps the SKU that was named, and the options that tell the packer what to send. All SKUs are encoded.
+also keeps the SKU that was named, and the options that tell the packer what to send. Rules, steps and other
+programs get the SKU that was named. All SKUs are encoded.
 """
 
 import re
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from orderwright.domain.values import OrderLine
+from orderwright.domain.values import OrderLine, Units
 
 SEPARATOR = "; "
 
@@ -44,6 +45,14 @@ def without_skus(variations: Variations, skus: Container[str]) -> Variations:
 def named_sku(line: OrderLine) -> str:
     """Return the SKU that the order or the command named."""
     return line.variation or line.sku
+
+
+def as_named(units: Iterable[Units], lines: Mapping[int, OrderLine]) -> tuple[Units, ...]:
+    """Return the units with the SKUs that their lines named."""
+    return tuple(
+        replace(item, sku=line.variation) if (line := lines.get(item.line)) and line.variation else item
+        for item in units
+    )
 
 
 def keeps_product(line: OrderLine, sku: str) -> bool:

@@ -22,7 +22,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, Context, after
 from orderwright.domain.stock import BookingEvent
 from orderwright.domain.values import Units
-from orderwright.domain.variations import Variation
+from orderwright.domain.variations import Variation, as_named
 
 T = TypeVar("T")
 
@@ -184,7 +184,8 @@ def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     placed = view.placed
     lines = [line for line in placed.lines if quantities[line.number]]
     units = [Units(line=line.number, sku=line.sku, quantity=quantities[line.number]) for line in lines]
-    return tuple(replace(item, sku=id_encoding.decode_id(item.sku)) for item in as_ordered(placed.bundles, units))
+    named = as_named(as_ordered(placed.bundles, units), placed.lines_by_number())
+    return tuple(replace(item, sku=id_encoding.decode_id(item.sku)) for item in named)
 
 
 def as_units(view: OrderView, lines: Lines | None) -> tuple[Units, ...]:

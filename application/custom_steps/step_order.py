@@ -12,6 +12,7 @@ from orderwright.domain.outside import StepSubject
 from orderwright.domain.personal import Person
 from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import by_line
+from orderwright.domain.variations import named_sku
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +86,7 @@ def step_order(subject: StepSubject, person: Person | None, *, personal_data: bo
         StepLine(
             number=line.number,
             line_id=line.line_id or None,
-            sku=decode_id(line.sku),
+            sku=decode_id(named_sku(line)),
             name=line.name,
             quantity=quantity,
             amount=(line.amount - line.share) * quantity // line.quantity,
@@ -93,7 +94,7 @@ def step_order(subject: StepSubject, person: Person | None, *, personal_data: bo
             discount=line.discount * quantity // line.quantity,
             digital=line.digital,
             text=texts.get(line.bundle or line.number, ""),
-            bundle=decode_id(bundles[line.bundle].sku) if line.bundle in bundles else None,
+            bundle=decode_id(named_sku(bundles[line.bundle])) if line.bundle in bundles else None,
             bundle_line=line.bundle or None,
             bundle_line_id=bundles[line.bundle].line_id or None if line.bundle in bundles else None,
         )

@@ -18,6 +18,7 @@ from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.public_model import SchemaHandler, object_schema
 from orderwright.domain.redaction import redact_repr
+from orderwright.domain.values import OrderLine
 
 REDACTED = "[redacted]"
 
@@ -108,6 +109,8 @@ def public_event(event: E) -> E:
         return event
     if type(event) is OrderPlaced and not result.person.owner:  # format 1 had no pseudonyms or keyed hashes
         result = replace(result, customer=REDACTED, content_hash=REDACTED)
+    if type(event) is OrderLine and result.variation:
+        event = result = replace(result, sku=result.variation)
     for name, convert in _CONVERTERS[type(event)]:
         stored = getattr(event, name)
         public = tuple(map(convert, stored)) if type(stored) is tuple else convert(stored)
@@ -129,7 +132,7 @@ def _redact_unencrypted(value: Note) -> Note:
 _Converter = Callable[[Any], Any]
 _BY_FIELD_NAME: dict[str, _Converter] = {
     **dict.fromkeys(("order_id", "fulfillment_id", "capture_id", "stood_down", "sku"), decode_id),
-    **dict.fromkeys(("paid_order_id", "replacement_id"), decode_id),
+    **dict.fromkeys(("paid_order_id", "replacement_id", "variation"), decode_id),
     **dict.fromkeys(("token", "payment_token"), _redact),
     **dict.fromkeys(("person", "note", "paid_by_note"), _redact_unencrypted),
 }

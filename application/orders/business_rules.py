@@ -11,8 +11,7 @@ from functools import partial
 from inspect import iscoroutinefunction, signature
 from reprlib import repr as short_repr
 
-from msgspec.structs import replace
-
+from orderwright.application.feed.envelope import public_event
 from orderwright.application.import_errors import describe_import_error
 from orderwright.application.user_calls.calls import call_user_code
 from orderwright.application.user_calls.failures import type_and_location
@@ -133,7 +132,7 @@ def _rule_order(order: Order) -> RuleOrder:
     active |= {units.line for assignment in order.assignments for units in assignment.units}
     return RuleOrder(
         order_id=decode_id(placed.order_id),
-        lines=tuple(replace(line, sku=decode_id(line.sku)) for line in placed.lines if line.number in active),
+        lines=tuple(public_event(line) for line in placed.lines if line.number in active),
         total=placed.total.amount,
         currency=placed.total.currency,
         country=placed.country,
@@ -141,5 +140,5 @@ def _rule_order(order: Order) -> RuleOrder:
         service=placed.service.value,
         channel=placed.channel,
         tags=placed.tags,
-        bundles=tuple(replace(b.line, sku=decode_id(b.line.sku)) for b in placed.bundles if b.first in active),
+        bundles=tuple(public_event(b.line) for b in placed.bundles if b.first in active),
     )

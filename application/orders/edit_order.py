@@ -378,5 +378,5 @@ def _unit_weights(view: OrderView, swaps: Sequence[Swap], context: CommandContex
     """Return the weights of the swapped products. A bundle has 0, because its components have their own weights."""
     if context.product_weights is None or not swaps:
         return None
-    skus = {swap.sku for swap in swaps} | {line.sku for line in view.placed.lines}
+    skus = {swap.sku for swap in swaps} | {named_sku(line) for line in view.placed.lines}
     return {**context.product_weights(skus), **dict.fromkeys(context.recipes, 0)}

@@ -24,6 +24,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.process.accounts.payer import CASH_ON_DELIVERY
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
 from orderwright.domain.values import NO_ADDRESS, Address, OrderLine, spread
+from orderwright.domain.variations import named_sku
 
 Document = dict[str, Any]
 
@@ -36,7 +37,7 @@ def export_order(placed: OrderPlaced, person: Person | None, *, token: str, orde
     texts = placed.line_texts(person)
     document = {
         "order_id": order_id,
-        "lines": [_line(line, has_text=bool(texts.get(line.number))) for line in placed.ordered_lines()],
+        "lines": [_line(line, has_text=texts.get(line.number, "") != line.options) for line in placed.ordered_lines()],
         "payment": {"token": token} if placed.payment_token else None,
         **_order_fields(placed),
         **_personal_fields(person),
@@ -78,7 +79,7 @@ def _order_fields(placed: OrderPlaced) -> Document:
 
 def _line(line: OrderLine, *, has_text: bool) -> Document:
     return {
-        "sku": decode_id(line.sku),
+        "sku": decode_id(named_sku(line)),
         "name": line.name or None,
         "quantity": line.quantity,
         "amount": line.amount,

@@ -11,7 +11,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed, parse_stored_token
 
-_ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
+_ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku", "variation"})
 _TOKEN_FIELDS = frozenset({"token", "payment_token"})
 _ENCRYPTED_VALUE_FIELDS = {"owner", "text"}
 

@@ -17,6 +17,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.streams import parse_stream
+from orderwright.domain.variations import named_sku
 
 
 class ShipmentRow(NamedTuple):
@@ -82,7 +83,7 @@ def _rows_of_parcel(
             parcel=number,
             line=units.line,
             line_id=lines[units.line].line_id,
-            sku=decode_id(units.sku),
+            sku=decode_id(named_sku(lines[units.line])),
             quantity=units.quantity,
             warehouse=warehouse,
             carrier=carrier,

@@ -101,7 +101,9 @@ def changed_lines(  # noqa: PLR0913, PLR0917 - the parts of an edit, and the pro
             replaced_weight_g = swapped.weight_g
             swapped = _as_other_product(swapped, swap, placed, stocked)
             if unit_weights is not None and not (swapped.weight_g or swapped.digital):
-                swapped = replace(swapped, weight_g=_swap_weight(swapped, line.sku, replaced_weight_g, unit_weights))
+                swapped = replace(
+                    swapped, weight_g=_swap_weight(swapped, named_sku(line), replaced_weight_g, unit_weights)
+                )
         added.append(swapped)
         removed[line.number] += quantity
     first = max(lines) + len(added) + 1

@@ -97,7 +97,7 @@ def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Un
         line = lines[item.line]
         start = line.amount * earlier[item.line] // line.quantity
         end = line.amount * (earlier[item.line] + item.quantity) // line.quantity
-        sku = decode_id(item.sku)
+        sku = decode_id(line.variation or item.sku)
         items.append(PricedItem(line=item.line, sku=sku, name=line.name, quantity=item.quantity, price=end - start))
     return tuple(items)
 

@@ -11,7 +11,6 @@ from msgspec import structs, to_builtins
 
 from orderwright.application.queries.display_formatting import counted, format_money
 from orderwright.application.queries.job_descriptions import describe_job
-from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.core.events import ServiceMessageReceived
 from orderwright.domain.process.core.jobs import JobRow
@@ -305,6 +304,7 @@ _DETAIL_SECTIONS = (
 
 def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
+    from orderwright.application.feed.envelope import public_event
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
 
@@ -318,14 +318,13 @@ def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
         "person": order.person,
         "lines": [
             {
-                **structs.asdict(line),
-                "sku": decode_id(line.sku),
+                **structs.asdict(public_event(line)),
                 "edited": edited.get(line.number, ""),
                 "personalization": texts.get(line.number, ""),
             }
             for line in order.lines
         ],
-        "components": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.components],
+        "components": [structs.asdict(public_event(line)) for line in order.components],
         "parcels": order.summary.parcel_details,
         "steps": [asdict(step) for step in order.steps],
         "paid_at_checkout": order.paid_at_checkout,

@@ -12,6 +12,7 @@ from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.values import Units
+from orderwright.domain.variations import named_sku
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,7 @@ def payload_lines(units: Sequence[Units], view: OrderView) -> list[Line]:
             Line(
                 unit.line,
                 line.line_id or None,
-                decode_id(line.sku),
+                decode_id(named_sku(line)),
                 unit.quantity,
                 line.bundle or None,
                 bundle_id or None,

@@ -34,7 +34,7 @@ from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.returns.events import SentItem
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line
-from orderwright.domain.variations import Variations, as_parent, keeps_product
+from orderwright.domain.variations import Variations, as_parent, keeps_product, named_sku
 
 
 class Replacement(Struct, frozen=True, kw_only=True):
@@ -115,7 +115,9 @@ def exchanged_for(view: OrderView, new: Replacement, created: Changes) -> tuple[
     placed = after(new.view, created).placed
     lines = placed.lines_by_number()
     return tuple(
-        SentItem(line=units.line, sku=units.sku, name=lines[units.line].name, quantity=units.quantity)
+        SentItem(
+            line=units.line, sku=named_sku(lines[units.line]), name=lines[units.line].name, quantity=units.quantity
+        )
         for units in as_ordered(placed.bundles, kept_units(placed))
     )
 

@@ -234,7 +234,7 @@ def _item(line: OrderLine, quantity: int, net: int, currency: str, customs: Cust
     value = -(-net * quantity // line.quantity)
     if customs and customs.unit_value:
         value = customs.unit_value * quantity
-    sku = decode_id(line.sku)
+    sku = decode_id(line.variation or line.sku)
     return ParcelItem(
         line=line.number,
         sku=sku,

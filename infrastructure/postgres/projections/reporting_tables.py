@@ -77,10 +77,12 @@ class _OverviewBuffer:
             kind = envelope.kind
             event = envelope.event
             if kind is OrderPlaced:
-                self._skus.update((line.sku, envelope.position) for line in event.lines_by_number().values())
+                for line in event.lines_by_number().values():
+                    self._skus |= {(line.sku, envelope.position), (line.variation or line.sku, envelope.position)}
                 self._add_names(envelope)
             elif kind is OrderEdited:
-                self._added_skus.update((envelope.stream, line.sku) for line in (*event.lines, *event.ordered_lines()))
+                for line in (*event.lines, *event.ordered_lines()):
+                    self._added_skus |= {(envelope.stream, line.sku), (envelope.stream, line.variation or line.sku)}
                 self._add_names(envelope)
             elif envelope.category == "returns" and (status := status_after(event)):
                 self._returns[envelope.subject, event.number] = (status.value, envelope.position)

@@ -5,7 +5,10 @@ from datetime import UTC
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.feed.envelope import public_event
 from orderwright.application.intake.outcomes import AlreadyKnown
+from orderwright.application.outgoing_webhooks.events.base import payload_lines
+from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.application.stock.products import line_names
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
@@ -156,3 +159,46 @@ def test_an_order_from_before_the_variation_was_known_needs_one_count_of_the_par
     assert item.kind == "stock_check"
     run(shop, c.CountStock(item.actions[0].warehouse, "SHIRT", 16))
     assert (offered(shop), shop.problems()) == ((16, 16), [])
+
+
+def hold_large_shirts(order):
+    return "large" if any(line.sku == "SHIRT-L" for line in order.lines) else None
+
+
+def test_a_rule_selects_by_the_sku_that_the_order_named(shop):
+    shop.open(STAFF | {"hold_rule": f"{__name__}:hold_large_shirts"}, shop.options)
+    submit(shop, {"SHIRT-L": 1})
+    assert shop.pipeline.client.get_order("a1").holds
+
+
+def test_programs_read_back_the_sku_that_the_order_named(shop):
+    submit(shop, {"SHIRT-M": 2})
+    client = shop.pipeline.client
+    stored = view(shop)
+    [(_, picked_sku, _, _)] = pick_list_entry(stored, 1, shop.runtime.storage.key_store()).goods
+    shipped = run(shop, c.ShipParcel("a1", parcel=1, tracking="T1"))
+    run(shop, c.CreateReturn("a1", lines={1: 1}))
+    order = client.get_order("a1")
+    lines = [*order.lines, *order.parcels[0].lines, *order.returns[0].lines, *shipped.effect.units]
+    lines += [*public_event(stored.placed).lines, *payload_lines(stored.fulfillments[1].units, stored)]
+    assert [picked_sku, *(line.sku for line in lines)] == ["SHIRT-M"] * 7
+    for sku in ("SHIRT", "SHIRT-M"):
+        assert [each.order_id for each in client.list_orders(sku=sku).items] == ["a1"]
+
+
+def test_a_supplier_still_ships_a_variation_that_it_lists(shop):
+    supplier = {"id": "PRINTER", "track_stock": False, "skus": ["SHIRT-L"]}
+    shop.open(STAFF | {"warehouses": [supplier, {"id": shop.settings.warehouses[0].id}]}, shop.options)
+    follow(shop)
+    submit(shop, {"SHIRT-L": 1})
+    assert [parcel.warehouse for parcel in shop.pipeline.client.get_order("a1").parcels] == ["PRINTER"]
+
+
+def test_a_transfer_of_a_variation_moves_the_parents_stock_once(shop):
+    source = shop.settings.warehouses[0].id
+    shop.open(STAFF | {"warehouses": [{"id": source}, {"id": "NORTH"}]}, shop.options)
+    for _ in range(2):
+        run(shop, c.TransferStock(source, "SHIRT-M", 5, destination="NORTH", delivery="T1"))
+        run(shop, c.ReceiveStock("NORTH", "SHIRT-M", 5, delivery="T1"))
+    stock = shop.pipeline.client.get_stock("SHIRT")
+    assert {each.warehouse: each.on_hand for each in stock.warehouses} == {source: 13, "NORTH": 5}
