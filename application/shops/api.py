@@ -107,6 +107,7 @@ class OrderSnapshot:
     - `pays_later`: the setting `pay_later_methods` names the order's payment method.
     - `may_be_completed_by_us`: the order has been completed, and has a shipment, after which the connector does that.
     - `has_transaction`: a platform that does not record `received` has a payment provider's ID for the payment.
+    - `is_partly_paid`: the shop has `received` some money, and still expects more.
     - `payment_method`: the shop's name for the means of payment, or empty. It contains no personal data.
     - `received`: the total of all payments before refunds, or None if the platform does not record it.
     - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
@@ -154,6 +155,7 @@ class OrderSnapshot:
     pays_later: bool = False
     may_be_completed_by_us: bool = False
     has_transaction: bool = False
+    is_partly_paid: bool = False
     payment_method: str = ""
     received: int | None = None
     uncaptured: int = 0

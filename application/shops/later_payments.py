@@ -5,6 +5,7 @@ only *assumed* if the method pays later, or if the connector may have completed 
 even if the settings change, until another method shows a transaction. An order that already counts as paid stays so.
 
 A payment that the shop really reports replaces the record here, unless that record is complete. So it counts once.
+A partial payment of an invoice does not replace it. Only staff know whether they have recorded that part already.
 """
 
 from dataclasses import replace
@@ -16,22 +17,33 @@ from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.shop_connection import PAID_TWICE
+from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.values import Money, format_money
+
+_CHANGED_TO_CASH = "changed-to-cash"  # causes of conflicts; they are stored
+_PARTLY_PAID = "partly-paid"
 
 
 def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     """Store the decision in the draft's read before any rule uses it. Return the order without a payment to ignore."""
     before = draft.last_read
-    was_unpaid = before.is_unpaid or draft.is_first_read()
-    if not (was_unpaid and payer.promised(draft.view.placed)):
+    if not payer.promised(draft.view.placed):
+        return _check_change_to_cash(draft, order) if order.is_paid_on_delivery else order
+    if not (before.is_unpaid or draft.is_first_read()):
         return order
     is_assumed = order.assumes_payment(was_assumed=before.is_payment_assumed)
-    if order.collected and order.received != 0 and not is_assumed:
+    if order.is_partly_paid and before.is_paid_later and not draft.view.placed.cash_on_delivery:
+        _check_partial_payment(draft, Money(amount=order.received or 0, currency=order.currency))
+        is_paid_later = True
+    elif order.collected and order.received != 0 and not is_assumed:
         is_paid_later = before.is_paid_later and _check_recorded_payment(draft, order)
     else:
         needs_record = order.pays_later or order.received is None or bool(draft.view.placed.cash_on_delivery)
         is_current = order.status == "open" or draft.is_first_read()
         is_paid_later = before.is_paid_later or is_assumed or (needs_record and is_current)
 
+    if not is_paid_later:
+        draft.agree(_PARTLY_PAID)
     read = structs.replace(
         before, is_paid_later=is_paid_later, is_payment_assumed=is_assumed or before.is_payment_assumed
     )
@@ -55,3 +67,29 @@ def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
             holds_goods=False,
         )
     return bool(account.received) and not account.awaited
+
+
+def _check_partial_payment(draft: Draft, received: Money) -> None:
+    """Report a conflict while the shop has received more than staff have recorded."""
+    if outside_account(draft.view).received >= received.amount:
+        draft.agree(_PARTLY_PAID)
+        return
+    draft.differ(
+        _PARTLY_PAID,
+        f"the shop shows partial payments of {format_money(received)} in total; record here what is missing of them",
+        values=str(received.amount),
+        holds_goods=False,
+    )
+
+
+def _check_change_to_cash(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
+    """Hold a paid import that has become cash on delivery. Its parcels collect nothing, so its completion is no payment."""
+    description = (
+        "the order was imported as paid and is now cash on delivery, but its parcels collect nothing; if it is paid, "
+        "restore its payment method in the shop, and otherwise cancel it there and create a new order"
+    )
+    before = draft.last_read
+    was_paid = not (draft.is_first_read() or before.is_unpaid or before.is_paid_on_delivery)
+    if was_paid and not order.collected and draft.view.placed.total.amount and can_still_ship(draft.view):
+        draft.conflict(description, once_per=_CHANGED_TO_CASH)
+    return replace(order, collected=False) if draft.has_conflict(_CHANGED_TO_CASH, description) else order

@@ -158,6 +158,48 @@ def test_the_connectors_completion_is_no_payment_without_the_setting(connect_in_
     assert money(shop, order) == (([TOTAL], 0, 0) if is_marked_paid else ([], TOTAL, 0))
 
 
+@pytest.mark.parametrize("platform", ["shopify"])
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_a_partial_payment_in_the_shop_leaves_the_invoice_open(shop, invoice, is_recorded):
+    ship(shop, invoice)
+    shop.fake.orders[invoice].received = 1000
+    shop.fake.touch(shop.fake.orders[invoice], "orders/updated")
+    assert money(shop, invoice) == ([], TOTAL, 0)
+    assert [item.kind for item in shop.items()] == ["shop_change"]
+    if is_recorded:
+        record(shop, invoice, 1000)
+        assert money(shop, invoice) == ([1000], TOTAL - 1000, 0)
+        assert not shop.items()
+    shop.fake.pay(invoice)
+    assert money(shop, invoice) == ([1000, TOTAL - 1000] if is_recorded else [TOTAL], 0, 0)
+    assert not shop.items()
+
+
+@only_woocommerce
+@pytest.mark.parametrize("is_released", [False, True])
+def test_a_paid_order_that_becomes_cash_on_delivery_is_held_and_stays_unpaid(connect_in_memory, is_released):
+    def change_method(method):
+        shop.fake.orders[int(order)]["payment_method"] = method
+        shop.fake.change_note(order, "")
+        shop.settle()
+
+    shop = connect_in_memory(settings=STAFF, include_unpaid=True)
+    order = shop.order()
+    change_method("cod")
+    [hold] = shop.view(order).order.holds
+    if is_released:
+        shop.execute(c.ReleaseOrder, order, name=hold)
+        shop.settle()
+        ship(shop, order)
+        assert shop.fake.orders[int(order)]["status"] == "completed"
+    else:
+        shop.fake.cancel(order)
+    assert money(shop, order) == ([TOTAL, -TOTAL], 0, 0)
+    if is_released:
+        change_method("stripe")
+        assert money(shop, order) == ([TOTAL, -TOTAL, TOTAL], 0, 0)
+
+
 def test_cash_on_delivery_counts_when_the_parcel_arrives(connect_in_memory):
     shop = connect_in_memory(settings=STAFF, include_unpaid=True)
     order = shop.order(method="cod")
