@@ -157,3 +157,24 @@ def test_an_edit_needs_the_payments_scope_only_for_a_second_payment(api):
     assert (conflict.status, conflict.json()["type"]) == (409, "urn:orderwright:problem:order-changed")
     assert edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 1}, token=token).status == 200
     assert "409" in api.send("GET", "/openapi.json").json()["paths"]["/orders/{order_id}/edit"]["post"]["responses"]
+
+
+def test_a_payment_with_bank_details_is_recorded_and_corrected(api):
+    def post(action, key=None, **body):
+        return api.send("POST", f"/orders/invoice/{action}", json=body, headers={"Idempotency-Key": key or action})
+
+    settled = [{"by": "Invoice", "amount": 3080, "paid_later": True}]
+    order = document(order_id="invoice", settled=settled)
+    created = api.send("POST", "/orders", json=order)
+    assert created.status == 201, created.json()
+    payment = {"how": "elsewhere", "amount": 3090, "excess": 10, "bank_reference": "PAYER-0042"}
+    for day in ("29.01.2021", "2021-01-29T10:00:00Z", "2999-01-29", 20210129):
+        assert post("collect-payment", **payment, bank_date=day).status in {409, 422}
+    for _ in range(2):
+        recorded = post("collect-payment", **payment, bank_date="2021-01-29")
+        assert recorded.json()["effect"]["settled"]["amount"] == 3090
+        assert post("keep-excess", amount=10).json()["effect"]["kept"]["amount"] == 10
+        assert post("reverse-payment").json()["effect"]["reversed"]["amount"] == 3090
+    assert post("reverse-payment", key="again").json()["status"] == "no_change"
+    await_that(lambda: b"2021-01-29" in api.send("GET", "/events").data)
+    assert b"PAYER-0042" not in api.send("GET", "/events").data
