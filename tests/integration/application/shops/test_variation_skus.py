@@ -1,5 +1,6 @@
 """A variation's SKU means its parent's stock, also outside the shop's own orders."""
 
+import json
 from datetime import UTC
 
 import pytest
@@ -16,6 +17,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.shipping.corrections import correction_steps
 from orderwright.entrypoints.web.dashboard.formatting import readable
+from orderwright.imports import from_woocommerce
 from orderwright.models import BundleComponent
 from tests.kit.orders import order_document
 from tests.kit.shop.connected import STAFF
@@ -202,3 +204,13 @@ def test_a_transfer_of_a_variation_moves_the_parents_stock_once(shop):
         run(shop, c.ReceiveStock("NORTH", "SHIRT-M", 5, delivery="T1"))
     stock = shop.pipeline.client.get_stock("SHIRT")
     assert {each.warehouse: each.on_hand for each in stock.warehouses} == {source: 13, "NORTH": 5}
+
+
+def test_an_order_from_an_export_is_linked_and_takes_the_parents_stock_once(shop):
+    order = shop.fake.checkout({"SHIRT-M": 2, "SHIRT-L": 1})
+    shop.pipeline.client.submit(from_woocommerce(json.dumps(shop.fake.orders[int(order)])).order)
+    shop.work()
+    shop.settle()
+    shop.ship(order, tracking="T1")
+    assert (offered(shop), shop.problems()) == ((15, 15), [])
+    assert goods(shop, shop.id(order)) == [("SHIRT", "Size: M"), ("SHIRT", "Size: L")]
