@@ -63,11 +63,10 @@ class ReversePayment(OrderCommand):
         receipt = reversible_payments(view).get(number)
         if receipt is None:
             return ()
-        steps = _replay(view, context.history)
-        earlier = next(step.before for step in steps if len(step.after.process.receipts) == number)
+        earlier = _before_payment(view, context.history, number)
         amount = receipt.amount.amount
         kept = min(view.process.kept_excess, max(0, amount - open_excess(view, context.history)))
-        _refuse_if_repaid(view, earlier, amount - kept)
+        _refuse_if_repaid(view, _before_replaced_payments(view, context.history, earlier), amount - kept)
         event = RecordedPaymentReversed(
             number=number,
             amount=receipt.amount,
@@ -184,6 +183,17 @@ def _replay(order: OrderView, history: Sequence[RecordedEvent]) -> Iterator[Tran
         before = view
         view = extend(view, row.stream, [row.event])
         yield Transition(before, [(row.stream, row.event)], view)
+
+
+def _before_payment(view: OrderView, history: Sequence[RecordedEvent], number: int) -> OrderView:
+    return next(step.before for step in _replay(view, history) if len(step.after.process.receipts) == number)
+
+
+def _before_replaced_payments(view: OrderView, history: Sequence[RecordedEvent], earlier: OrderView) -> OrderView:
+    """Go back before the payments that were reversed since `earlier`, because a later one covers their repayments."""
+    while replaced := reversible_payments(earlier).keys() - reversible_payments(view).keys():
+        earlier = _before_payment(view, history, min(replaced))
+    return earlier
 
 
 def _refuse_if_repaid(view: OrderView, earlier: OrderView, amount: int) -> None:

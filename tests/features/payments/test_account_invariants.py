@@ -26,6 +26,8 @@ from tests.kit.shop.connected import STAFF
 
 TOTAL = 3 * PRICES["cup"] + PRICES["pot"] + SHIPPING
 RARE_HISTORIES = [
+    "invoice: goodwill; overpay 61; keep",
+    "invoice: pay; cancel 2; repay; overpay 4999; reverse; reverse",
     "invoice: pay 1000; overpay 61; cancel 1; repay; overpay 4999",
     "prepaid large_gift_card: goodwill; cancel 2",
     "prepaid: ship; deliver; goodwill store_credit; repay",
@@ -85,7 +87,7 @@ class CheckedAccount(Account):
         if self.options & {"invoice", "transfer", "paypal"}:
             goods = self._value(self.wanted) + SHIPPING * bool(self.wanted)
             self.billed = max(self.billed, goods)
-            if_paid = max(self.billed, self.received)
+            if_paid = max(self.billed, self.received - self.kept)  # a kept excess pays no invoice
             expect(view, outside_account, unconfirmed=max(0, if_paid - self.repaid - price - owed))  # 4
             expect(view, outside_account, refundable=price, debt=self.billed - price)  # 5
             if self.wanted:
@@ -161,10 +163,10 @@ def test_a_refund_that_a_shop_does_not_explain_creates_no_claim_and_is_not_owed_
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
-def test_the_price_is_due_until_a_shop_reports_the_payment(connect_in_memory):  # noqa: F811
+def test_a_shops_cash_on_delivery_is_awaited_like_that_of_a_direct_order(connect_in_memory):  # noqa: F811
     shop = connect_in_memory(settings=STAFF, include_unpaid=True)
     view = shop.view(shop.order({"CUP": 2}, method="cod"))
-    expect(view, outside_account, received=0, unsent=0, due=view.placed.total.amount)  # 3
+    expect(view, outside_account, received=0, unsent=0, due=0, awaited=view.placed.total.amount)  # 3
 
 
 @pytest.mark.slow

@@ -331,7 +331,8 @@ class Account:
             result = self._do(c.ReversePayment(ORDER, number=number), may_fail=was_repaid)
             assert not (result and was_repaid), f"reversal: {self.repaid - repaid} was repaid from payment {number}"
             if result:
-                self.recorded[number - 1] = (0, repaid)
+                later = [(each, min(since, repaid)) for each, since in self.recorded[number:]]
+                self.recorded[number - 1 :] = [(0, repaid), *later]  # these now cover its repayments
                 self.receipts[ORDER, self._recorded_means()] -= amount
                 self.reversed += amount
                 self.excess = max(0, self.excess - amount)
