@@ -92,7 +92,10 @@ class CheckedAccount(Account):
             expect(view, outside_account, refundable=price, debt=self.billed - price)  # 5
             if self.wanted:
                 expect(
-                    view, outside_account, reductions=goods - price, credited=max(0, goods - self.received - invoice)
+                    view,
+                    outside_account,
+                    reductions=goods - price,
+                    credited=max(0, goods - self.received + self.kept - invoice),
                 )
 
     def _cash(self, *states):
