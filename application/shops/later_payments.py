@@ -5,7 +5,7 @@ only *assumed* if the method pays later, or if the connector may have completed 
 even if the settings change, until another method shows a transaction. An order that already counts as paid stays so.
 
 A payment that the shop really reports replaces the record here, unless that record is complete. So it counts once.
-A partial payment of an invoice does not replace it. Only staff know whether they have recorded that part already.
+A partial payment does not replace it. Only staff know whether they have recorded that part already.
 """
 
 from dataclasses import replace
@@ -32,7 +32,7 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     if not (before.is_unpaid or draft.is_first_read()):
         return order
     is_assumed = order.assumes_payment(was_assumed=before.is_payment_assumed)
-    if order.is_partly_paid and before.is_paid_later and not draft.view.placed.cash_on_delivery:
+    if order.is_partly_paid and order.collected and before.is_unpaid:
         _check_partial_payment(draft, Money(amount=order.received or 0, currency=order.currency))
         is_paid_later = True
     elif order.collected and order.received != 0 and not is_assumed:

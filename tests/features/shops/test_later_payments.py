@@ -200,6 +200,22 @@ def test_a_paid_order_that_becomes_cash_on_delivery_is_held_and_stays_unpaid(con
         assert money(shop, order) == ([TOTAL, -TOTAL, TOTAL], 0, 0)
 
 
+@pytest.mark.parametrize("platform", ["shopify"])
+@pytest.mark.parametrize("is_cash", [False, True])
+def test_a_partial_payment_never_counts_as_whole(connect_in_memory, is_cash):
+    shop = connect_in_memory(settings=STAFF, include_unpaid=True)
+    order = shop.order(method="cod") if is_cash else shop.fake.checkout({"CUP": 2, "TEA": 1}, paid=False)
+    shop.settle()
+    shop.fake.orders[order].received = 1000
+    shop.fake.touch(shop.fake.orders[order], "orders/updated")
+    assert money(shop, order) == ([], TOTAL, 0)
+    assert "shop_change" in [item.kind for item in shop.items()]
+    record(shop, order, 1000)
+    assert money(shop, order) == ([1000], TOTAL - 1000, 0)
+    shop.fake.pay(order)
+    assert money(shop, order) == ([1000, TOTAL - 1000], 0, 0)
+
+
 def test_cash_on_delivery_counts_when_the_parcel_arrives(connect_in_memory):
     shop = connect_in_memory(settings=STAFF, include_unpaid=True)
     order = shop.order(method="cod")
