@@ -16,12 +16,11 @@ from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
-from orderwright.domain.process.core.shop_connection import PAID_TWICE
+from orderwright.domain.process.core.shop_connection import PAID_TWICE, PARTLY_PAID
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money, format_money
 
-_CHANGED_TO_CASH = "changed-to-cash"  # causes of conflicts; they are stored
-_PARTLY_PAID = "partly-paid"
+_CHANGED_TO_CASH = "changed-to-cash"  # the stored cause of a conflict
 
 
 def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
@@ -43,7 +42,7 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
         is_paid_later = before.is_paid_later or is_assumed or (needs_record and is_current)
 
     if not is_paid_later:
-        draft.agree(_PARTLY_PAID)
+        draft.agree(PARTLY_PAID)
     read = structs.replace(
         before, is_paid_later=is_paid_later, is_payment_assumed=is_assumed or before.is_payment_assumed
     )
@@ -72,10 +71,10 @@ def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
 def _check_partial_payment(draft: Draft, received: Money) -> None:
     """Report a conflict while the shop has received more than staff have recorded."""
     if outside_account(draft.view).received >= received.amount:
-        draft.agree(_PARTLY_PAID)
+        draft.agree(PARTLY_PAID)
         return
     draft.differ(
-        _PARTLY_PAID,
+        PARTLY_PAID,
         f"the shop shows partial payments of {format_money(received)} in total; record here what is missing of them",
         values=str(received.amount),
         holds_goods=False,

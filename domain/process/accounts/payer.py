@@ -28,7 +28,7 @@ from orderwright.domain.process.accounts.capture_amounts import gross_value, pai
 from orderwright.domain.process.core.context import Changes, on_process
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, ShopOrderRead
+from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, PARTLY_PAID, ShopOrderRead
 from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
 from orderwright.domain.returns import ReturnSettled
 from orderwright.domain.values import by_line
@@ -231,7 +231,7 @@ def doubt_in_shop(view: OrderView) -> str:
         return "the order or its payment changed in the shop"
     has_partial_payment = shop.last_read is not None and not (shop.is_unpaid() or is_paid_in_shop(view))
     is_payment_in_doubt = any(conflict.is_payment_in_doubt for conflict in shop.conflicts)
-    if has_partial_payment or is_payment_in_doubt or shop.unexplained_refunds():
+    if has_partial_payment or shop.unresolved(PARTLY_PAID) or is_payment_in_doubt or shop.unexplained_refunds():
         return "the shop shows a payment, a refund or a warning about the payment"
     if _has_other_total_in_shop(view):
         return "the total changed in the shop"

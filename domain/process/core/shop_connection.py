@@ -20,6 +20,7 @@ AWAITS_DEPARTURE = "completed in the shop"
 """The reason of that hold between an import, which books no stock, and the record that the goods have left. It is stored."""
 
 PAID_TWICE = "paid-twice"  # the cause of a conflict: the shop shows an online payment beside a recorded one
+PARTLY_PAID = "partly-paid"  # the subject of a conflict: staff have yet to record a partial payment in the shop
 ORDER_MISSING = "the shop no longer has this order; it was deleted, or lost in a restore"
 """The description of a conflict after which the shop's refunds are unknown. It is stored, so it must never change."""
 

@@ -56,6 +56,10 @@ def test_a_partial_payment_or_another_total_leaves_the_amount_to_a_person(shop, 
     shop.fake.touch(shop.fake.orders[order], "orders/updated")
     shop.settle()
     assert instruction(shop, order).startswith("Check what to collect")
+    if field == "received":
+        shop.execute(c.CollectPayment, order, how="elsewhere", amount=amount)
+        shop.settle()
+        assert instruction(shop, order) == "Collect EUR 14.80"
 
 
 @pytest.mark.parametrize("resolution", ["refund", "none"])
