@@ -231,8 +231,8 @@ def test_a_deducted_counter_sale_is_not_imported_when_staff_add_an_address(conne
 
 
 @only_woocommerce
-@pytest.mark.parametrize(("method", "owed_units"), [("stripe", 3), ("cod", 1)])
-def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(connect, method, owed_units):
+@pytest.mark.parametrize("method", ["stripe", "cod"])
+def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(connect, method):
     shop = open_shop(connect, include_unpaid=True)
     order = shop.fake.checkout({"CUP": 3}, method=method)
     shop.settle()
@@ -244,8 +244,11 @@ def test_completing_an_order_that_is_cancelled_here_warns_against_its_refund(con
     shop.settle()
     items = {item.key.partition("-")[0]: item for item in shop.items(order)}
     assert "its goods are cancelled here" in items["conflict"].problem
-    assert "Refund nothing for goods that were shipped in the shop" in items["outside"].action
-    assert items["outside"].amount.amount == placed.lines[0].amount * owed_units // 3 + placed.shipping.amount
+    if method == "cod":  # the completion is no evidence of cash, so nothing is owed
+        assert "outside" not in items
+    else:
+        assert "Refund nothing for goods that were shipped in the shop" in items["outside"].action
+        assert items["outside"].amount.amount == placed.lines[0].amount + placed.shipping.amount
 
 
 @only_woocommerce
