@@ -153,8 +153,9 @@ def test_staff_finish_each_kind_of_return_with_one_form(connect):
     shop.advance(600)
     shop.sync(since=shop.start)
     refunded, owed, refused = (shop.order({"TEA": 1}, method=method) for method in ("", "", "cod"))
-    for order in (refunded, owed, refused):
+    for order in (refunded, owed):
         shop.ship(order)
+    shop.ship(refused, tracking="1Z999")  # the simulated carrier would deliver it, and so collect its cash
     shop.settle()
     shop.fake.refund(older, {"CUP": 1})
     shop.fake.refund(refunded, {"TEA": 1})
@@ -229,4 +230,4 @@ def test_the_order_page_shows_the_shops_payment_method(connect):
     unpaid = shop.order(method="cod")
     staff = browser(shop)
     assert "Paid by Credit card" in staff.get(f"/order/{paid}").text
-    assert "Payment method <dd>Cash on delivery" in staff.get(f"/order/{unpaid}").text
+    assert "Still to pay by Cash on delivery" in staff.get(f"/order/{unpaid}").text
