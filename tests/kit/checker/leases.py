@@ -39,7 +39,8 @@ def _writes_by_run(evidence: Evidence) -> dict[tuple[str, Deletion | None], list
     """Return each run's events with their fencing tokens, parsed from the command ID `run@epoch`.
 
     A recovery check deletes the order's waiting jobs and then creates them again, with new tokens. A job that requests a
-    payment sync before it starts is deleted and created again too. The key therefore includes the latest such event.
+    payment sync before it starts is deleted and created again too, and so are jobs that wait for a former provider. The key
+    therefore includes the latest such event.
     """
     written = defaultdict[tuple[str, Deletion | None], list[tuple[int, Event]]](list)
     deleted_at: dict[str, Deletion] = {}  # by order ID or by run
@@ -50,7 +51,7 @@ def _writes_by_run(evidence: Evidence) -> dict[tuple[str, Deletion | None], list
             written[run, max(deletions, default=None)].append((int(epoch), event))
             if event.type == "PaymentSyncRequested" and event.data["reason"].startswith("before "):
                 deleted_at[run] = (parse_timestamp(event.recorded_at), event.position)
-        if event.type == "RecoveryChecked":
+        if event.type in {"RecoveryChecked", "ProviderChangeDetected"}:
             deleted_at[event.order_id] = (parse_timestamp(event.recorded_at), event.position)
     return written
 
