@@ -17,7 +17,7 @@ from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.shop_connection import PAID_TWICE, PARTLY_PAID
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 from orderwright.domain.values import Money, format_money
 
 _CHANGED_TO_CASH = "changed-to-cash"  # the stored cause of a conflict
@@ -89,6 +89,13 @@ def _check_change_to_cash(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     )
     before = draft.last_read
     was_paid = not (draft.is_first_read() or before.is_unpaid or before.is_paid_on_delivery)
-    if was_paid and not order.collected and draft.view.placed.total.amount and can_still_ship(draft.view):
-        draft.conflict(description, once_per=_CHANGED_TO_CASH)
+    if was_paid and draft.view.placed.total.amount:
+        if not order.collected and can_still_ship(draft.view):
+            draft.conflict(description, once_per=_CHANGED_TO_CASH)
+        elif before.payment_method and has_shipped(draft.view):  # an older read, without a method, may have been cash
+            draft.conflict(
+                "the order shipped as paid and is now cash on delivery, but its parcels collect nothing; check that "
+                "the customer has paid before you refund anything, and bill them otherwise",
+                holds_goods=False,
+            )
     return replace(order, collected=False) if draft.has_conflict(_CHANGED_TO_CASH, description) else order

@@ -200,6 +200,19 @@ def test_a_paid_order_that_becomes_cash_on_delivery_is_held_and_stays_unpaid(con
         assert money(shop, order) == ([TOTAL, -TOTAL, TOTAL], 0, 0)
 
 
+@only_woocommerce
+def test_staff_are_told_once_if_a_paid_order_becomes_cash_on_delivery_after_shipping(shop):
+    order = shop.order()
+    ship(shop, order)
+    assert shop.items() == []
+    shop.fake.orders[int(order)]["payment_method"] = "cod"
+    for _ in range(2):
+        shop.fake.change_note(order, "")
+        assert money(shop, order) == ([TOTAL], 0, 0)
+        assert [item.kind for item in shop.items()] == ["shop_change"]
+    assert len(shop.view(order).process.shop.conflicts) == 1
+
+
 @pytest.mark.parametrize("platform", ["shopify"])
 @pytest.mark.parametrize("is_cash", [False, True])
 def test_a_partial_payment_never_counts_as_whole(connect_in_memory, is_cash):
