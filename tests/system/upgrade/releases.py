@@ -38,6 +38,7 @@ STORED_FORMATS = {
     21: "3dc026ed",
     29: "af6b923c",
     31: "2be76056",
+    35: "6a59d539",
 }
 """A commit that writes each released format in `formats.md`."""
 
