@@ -25,7 +25,7 @@ from orderwright.domain.process.custom_steps.progress import (
     tasks,
 )
 from orderwright.domain.process.custom_steps.steps import record
-from orderwright.domain.process.shipping.goods_checks import printing_notice
+from orderwright.domain.process.shipping.parcel_notices import printing_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.redaction import redact_repr
 

@@ -21,12 +21,8 @@ from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.context import Changes, on_order
-from orderwright.domain.process.shipping.goods_checks import (
-    missed_by_counts,
-    packing_notice,
-    printing_notice,
-    removal_times,
-)
+from orderwright.domain.process.shipping.goods_checks import missed_by_counts, removal_times
+from orderwright.domain.process.shipping.parcel_notices import packing_notice, printing_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shops.changes import can_still_ship, goods_to_ship
 from orderwright.domain.redaction import redact_repr

@@ -34,7 +34,7 @@ from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments.timing import release_date
-from orderwright.domain.process.shipping.goods_checks import packing_notice
+from orderwright.domain.process.shipping.parcel_notices import packing_notice
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.text import Text

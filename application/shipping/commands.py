@@ -35,7 +35,7 @@ from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
-from orderwright.domain.process.shipping.goods_checks import shipping_notice
+from orderwright.domain.process.shipping.parcel_notices import shipping_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size

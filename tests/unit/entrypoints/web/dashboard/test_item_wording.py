@@ -17,6 +17,7 @@ SOURCES = [
     *(ROOT / f"domain/process/payments/{name}.py" for name in ("money_owed", "refund_attention", "fraud_alerts")),
     ROOT / "domain/process/returns/compensation_advice.py",
     ROOT / "domain/process/shipping/goods_checks.py",
+    ROOT / "domain/process/shipping/parcel_notices.py",
     ROOT / "domain/process/payments/shop_advice.py",
     ROOT / "application/shops/legacy_reads.py",
     *ROOT.glob("application/attention/sources/*.py"),
