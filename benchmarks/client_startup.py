@@ -1,7 +1,8 @@
-"""Compare the startup cost of the client and of two commands with that of another commit.
+"""Compare the startup cost of the client and of three commands with that of another commit.
 
 The CPU time runs from interpreter start until `worker` has registered, until the first `Client.submit` returns, or
-until `orders show` exits. The worker's peak memory covers the same period.
+until `orders show` or `--help` exits. The worker's peak memory covers the same period. In the last row, the baseline is
+`celery --help` instead of the other commit.
 
 Each commit has its own database and API server, whose CPU time does not count. The commits take turns, in new
 processes with the same dependencies. An uncounted first round fills the bytecode cache.
@@ -30,6 +31,7 @@ from tests.system.upgrade.releases import unpack
 
 ROOT = Path(__file__).parents[1]
 CLI = [sys.executable, "-m", "orderwright"]
+CELERY = [sys.executable, "-m", "celery"]
 PROGRAM = """
 import json, sys, time
 from orderwright import Client
@@ -68,10 +70,16 @@ class Installation:
         return {f"{transport} client, CPU s": float(output)}
 
     def show(self, order_id: str) -> Figures:
+        return {"orders show, CPU s": self.cpu_seconds_of([*CLI, "orders", "show", order_id])}
+
+    def print_help(self) -> Figures:
+        return {"--help, CPU s": self.cpu_seconds_of([*CLI, "--help"])}
+
+    def cpu_seconds_of(self, command: list[str]) -> float:
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        self._run([*CLI, "orders", "show", order_id])
+        self._run(command)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return {"orders show, CPU s": after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime}
+        return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
     def _run(self, command: list[str]) -> bytes:
         return subprocess.check_output(command, env=self.environment, cwd=self.folder)
@@ -105,10 +113,21 @@ def compare(current: Installation, baseline: Installation, rounds: list[Callable
     """Run each round on both installations, and print the medians of all rounds but the first."""
     results = [(measure(current), measure(baseline)) for measure in rounds][1:]
     for name in results[0][0]:
-        rows = [(new[name], old[name], new[name] / old[name]) for new, old in results]
-        current_value, baseline_value, ratio = map(median, zip(*rows, strict=True))
-        each = " ".join(f"{row[-1]:.2f}" for row in rows)
-        print(f"{name:24}{current_value:>10.2f}{baseline_value:>10.2f}{ratio:>8.2f}  ({each})")
+        print_row(name, [(new[name], old[name]) for new, old in results])
+
+
+def compare_help_with_celery(current: Installation, rounds: int) -> None:
+    measure = current.cpu_seconds_of
+    pairs = [(measure([*CLI, "--help"]), measure([*CELERY, "--help"])) for _ in range(rounds)]
+    print_row("--help vs Celery, CPU s", pairs[1:])
+
+
+def print_row(name: str, pairs: list[tuple[float, float]]) -> None:
+    """Print the medians of the current values, the baseline's values and their ratios, and then each ratio."""
+    rows = [(new, old, new / old) for new, old in pairs]
+    current_value, baseline_value, ratio = map(median, zip(*rows, strict=True))
+    each = " ".join(f"{row[-1]:.2f}" for row in rows)
+    print(f"{name:24}{current_value:>10.2f}{baseline_value:>10.2f}{ratio:>8.2f}  ({each})")
 
 
 def main() -> None:
@@ -127,6 +146,8 @@ def main() -> None:
             run([partial(Installation.submit, transport="HTTP", order=order) for order in orders[:rounds]])
             run([partial(Installation.submit, transport="database", order=order) for order in orders[rounds:]])
             run([partial(Installation.show, order_id=json.loads(orders[0])["order_id"])] * rounds)
+            run([Installation.print_help] * rounds)
+            compare_help_with_celery(current, rounds)
 
 
 if __name__ == "__main__":

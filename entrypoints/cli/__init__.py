@@ -3,14 +3,15 @@
 Data goes to standard output and messages go to standard error. Exit codes: 0 success, 1 failure, 2 usage error, 3
 rejected (missing precondition or confirmation), 4 partial success, 5 dependency unreachable, 130 interrupted.
 
-A process imports only the modules of its own command. Commands import their dependencies lazily, to keep `--help` and
-shell completion fast.
+A process imports only the modules of its own command, and `orderwright --help` imports none. Commands import their
+dependencies lazily, to keep their own help and shell completion fast.
 """
 
 import gc
 import os
 import signal
 import sys
+from collections.abc import Callable
 from importlib import import_module
 
 from orderwright.application.diagnostics.log_streams import open_standard_error
@@ -100,14 +101,27 @@ def main() -> None:
     signal.signal(signal.SIGTERM, _terminate)
     gc.set_threshold(20_000)  # imports create many objects, but almost no garbage
     try:
-        _load_command(sys.argv[1:])
-        _run_command()
+        _load_app(sys.argv[1:])(prog_name="orderwright")
     except KeyboardInterrupt:
         sys.exit(130)
+    finally:
+        gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
+
+
+def _load_app(arguments: list[str]) -> Callable[..., object]:
+    """Return the Typer application, with only what these arguments need."""
+    if arguments in (["--help"], ["-h"]):
+        from orderwright.entrypoints.cli.root_help import help_only_app
+
+        return help_only_app()
+    _load_command(arguments)
+    from orderwright.entrypoints.cli.app import app_for
+
+    return app_for(arguments)
 
 
 def _load_command(arguments: list[str]) -> None:
-    """Import the named command. Without a current name, import all, for help, completion, suggestions and aliases."""
+    """Import the named command. Without a current name, import all, for completion, suggestions and aliases."""
     name = arguments[0] if arguments else ""
     modules = COMMAND_MODULES.get(name, ["registry"])
     if name in READ_COMMANDS or " ".join(arguments[:2]) in READ_COMMANDS:
@@ -123,15 +137,6 @@ def _skip_optional_features(arguments: list[str]) -> None:
     if not {"-h", "--help"} & {*arguments}:
         import_without("structlog", optional=["rich"])  # for a traceback format that our logs do not use
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
-
-
-def _run_command() -> None:
-    from orderwright.entrypoints.cli.app import app_for
-
-    try:
-        app_for(sys.argv[1:])(prog_name="orderwright")
-    finally:
-        gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
 
 
 def _escape_unencodable_output() -> None:

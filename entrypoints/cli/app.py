@@ -71,6 +71,7 @@ def canonical_name(name: str) -> str:
 
 
 app = typer.Typer(
+    cls=Group,
     help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,

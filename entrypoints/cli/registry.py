@@ -4,68 +4,10 @@ from importlib import import_module
 
 from orderwright.entrypoints.cli import COMMAND_MODULES
 from orderwright.entrypoints.cli.app import Context, Group, app
+from orderwright.entrypoints.cli.root_help import PANELS
 
 __all__ = ["app"]
 
-PANELS = {
-    "Get started and go live": (
-        "demo",
-        "dev",
-        "stock",
-        "submit",
-        "orders",
-        "replay",
-        "init",
-        "run",
-        "worker",
-        "users",
-        "tokens",
-        "doctor",
-        "services",
-        "reconcile",
-    ),
-    "Daily work": (
-        "attention",
-        "parcels",
-        "payments",
-        "returns",
-        "bundles",
-        "steps",
-        "customers",
-        "shops",
-        "report",
-    ),
-    "Processes": (
-        "relay",
-        "projector",
-        "intake",
-        "dlq-consumer",
-        "webhook-sender",
-        "shop-sync",
-        "alerts",
-        "web",
-        "simulator",
-    ),
-    "Operate": (
-        "migrate",
-        "health",
-        "recover",
-        "jobs",
-        "leases",
-        "breakers",
-        "broker",
-        "projections",
-        "rules",
-        "events",
-        "subscriptions",
-        "webhooks",
-        "dlq",
-        "settings",
-        "audit",
-        "config",
-        "schemas",
-    ),
-}
 _PANEL_OF = {name: panel for panel, names in PANELS.items() for name in names}
 
 

@@ -8,7 +8,8 @@ from typing import Any, Literal, get_args, get_origin, get_type_hints
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 from typer.main import get_command
 
-from orderwright.entrypoints.cli.registry import PANELS, app
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.cli.root_help import PANELS
 from tools.reference.markdown import code_list, prose, table
 
 Command = TyperCommand | TyperGroup

@@ -1,5 +1,6 @@
 """Every CLI command is registered and documented, and `--help` avoids slow imports."""
 
+import os
 import re
 import shlex
 import subprocess
@@ -15,9 +16,10 @@ from typer.testing import CliRunner
 
 from orderwright import commands
 from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.entrypoints.cli import dlq_inspection
+from orderwright.entrypoints.cli import COMMAND_MODULES, dlq_inspection
 from orderwright.entrypoints.cli.app import HINTS
-from orderwright.entrypoints.cli.registry import PANELS, app
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.cli.root_help import PANELS
 from orderwright.entrypoints.cli.write_commands import SENTENCES
 from tests.kit.cli_command import COMMAND
 from tests.kit.parameters import slow_after
@@ -146,15 +148,48 @@ def test_every_command_option_and_argument_has_help_text(path: tuple[str, ...]) 
     assert [parameter.name for parameter in command.params if not parameter.help] == []
 
 
-def test_help_avoids_slow_imports() -> None:
+def run_in_new_process(*arguments: str, **variables: str) -> tuple[subprocess.CompletedProcess[str], set[str]]:
+    """Run the CLI with further environment variables. Return the result and the modules that it imported."""
     code = (
-        "import sys; sys.argv = ['orderwright', '--help']\n"
+        "import sys\n"
         "from orderwright.entrypoints.cli import main\n"
         "try: main()\n"
-        f"finally: print([name for name in {SLOW_TO_IMPORT!r} if name in sys.modules], file=sys.stderr)"
+        "finally: print(*sys.modules, file=sys.stderr)"
     )
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
-    assert result.stderr.strip() == "[]"
+    command = [sys.executable, "-c", code, *arguments]
+    environment = os.environ | {"COLUMNS": "200", "TERM": "dumb"} | variables
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    return result, set(result.stderr.splitlines()[-1].split())
+
+
+@pytest.mark.parametrize("option", slow_after(1, ["--help", "-h"]))
+def test_the_root_help_imports_no_command(option: str) -> None:
+    result, imported = run_in_new_process(option)
+    modules = {f"orderwright.entrypoints.cli.{name}" for names in COMMAND_MODULES.values() for name in names}
+    assert result.returncode == 0
+    assert "typer" in imported
+    assert imported & {*modules, *SLOW_TO_IMPORT} == set()
+
+
+def test_each_summary_in_the_root_help_is_the_first_paragraph_of_the_commands_help() -> None:
+    listed = {name: summary for summaries in PANELS.values() for name, summary in summaries.items()}
+    assert listed == {name: command.help.partition("\n\n")[0] for name, command in COMMAND.commands.items()}
+
+
+def test_the_root_help_is_the_same_with_all_commands_imported_and_avoids_slow_imports() -> None:
+    short_path, _ = run_in_new_process("--help")
+    complete, imported = run_in_new_process("--help", "orders")
+    assert "orderwright.entrypoints.cli.registry" in imported
+    assert imported & set(SLOW_TO_IMPORT) == set()
+    assert short_path.stdout == complete.stdout
+
+
+@pytest.mark.slow
+def test_completion_finds_subcommands() -> None:
+    result, _ = run_in_new_process(
+        _ORDERWRIGHT_COMPLETE="complete_bash", COMP_WORDS="orderwright orders ti", COMP_CWORD="2"
+    )
+    assert result.stdout.split() == ["timeline"]
 
 
 def test_an_unknown_command_is_a_usage_error() -> None:
