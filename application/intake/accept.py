@@ -3,9 +3,8 @@
 Submitting an identical order again has no effect, so a caller can safely retry after a lost response or a database
 outage. This module rejects an order that reuses an existing ID with different content.
 
-An order's encryption key is stored only if the order's ID is free. A new customer's key normally shares the order's
-commit; otherwise, the key or its email link is committed just before the order. If another process takes the ID in
-between, this module removes the key or email link again, so that a rejected order stores nothing.
+`Intake._accept` has the four steps: validate the orders, build their events, append them, and report the outcomes.
+Personal data in the events is encrypted with a key per customer. `order_keys.py` explains how those keys are stored.
 
 After the commit, this module notifies the workers through the message broker. If the broker fails, this module logs the
 error and pauses notifications. The orders are delayed but not lost, because the `orderwright relay` process notifies
@@ -18,6 +17,7 @@ from datetime import UTC, datetime, tzinfo
 from functools import partial
 from time import monotonic
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.call_batching import CallBatcher
@@ -25,10 +25,11 @@ from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
+from orderwright.application.intake.order_keys import OrderKeys
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.ports.encryption import CustomerKey, KeyDrafts, KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
-from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
+from orderwright.application.submission import FieldError, OrderSubmission, content_hash, to_placed
 from orderwright.application.submission.to_event import with_bundles
 from orderwright.application.submission.totals import PayableCheck, require_payable
 from orderwright.domain import id_encoding
@@ -50,9 +51,19 @@ TraceSubmissions = Callable[[Mapping[str, str]], AbstractContextManager[Mapping[
 
 COOLDOWN_S = 5.0
 MAX_SHARED_LINES = 100  # a larger order would delay the others in its commit
-MAX_BATCH_WITH_KEYS = 20  # larger batches store their keys first, while they wait for their turn to append
 KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
+
+
+class _PreparedBatch(Struct, frozen=True, kw_only=True):
+    """One event per submission, at the same index, and the inputs from which the events were built."""
+
+    submissions: Sequence[OrderSubmission]
+    events: list[OrderPlaced]
+    now: datetime
+    catalog: tuple[Recipes, Variations]
+    drafts: KeyDrafts | None
+    keys_fetched_at: float
 
 
 class Intake:
@@ -85,9 +96,7 @@ class Intake:
         self._store = store
         self._is_open = is_open
         self._check_payable = check_payable
-        self._before_storing = before_storing
-        self._prune_keys = prune_keys
-        self._unused_keys: dict[int, str] = {}  # owners, by the hash of the identity whose order was not stored
+        self._keys = OrderKeys(store, key_store=key_store, before_storing=before_storing, prune_keys=prune_keys)
         self._send_wakeups = send_wakeups
         self._policy = policy or Policy()
         self._amount_steps = dict(self._policy.amount_steps)
@@ -112,8 +121,7 @@ class Intake:
         if not self._is_open():
             raise IntakeClosed
         outcomes = self._accept_or_reject(batch, traceparents)
-        if self._unused_keys:
-            self._remove_unused_keys(batch, outcomes)
+        self._keys.remove_unused(batch, outcomes)
         return outcomes
 
     def preview(self, order: OrderSubmission) -> Outcome:
@@ -143,63 +151,49 @@ class Intake:
         batch = self._with_stored_ids(batch)
         for order in batch:
             self._validate_payment(order)
-        keys_fetched_at, now = self._clock(), self._store.now()
-        drafts = self._key_store.draft_keys([customer_identity(order) for order in batch]) if self._key_store else None
+        prepared = self._build_events(batch)
+        created = self._append_new_orders(prepared, traceparents)
+        return self._report_outcomes(prepared, created)
+
+    def _build_events(self, batch: Sequence[OrderSubmission]) -> _PreparedBatch:
+        """Build each submission's `OrderPlaced`, without storing anything."""
+        keys_fetched_at = self._clock()
+        now = self._store.now()
+        drafts = self._keys.draft(batch)
         catalog = self._definitions(batch)
         events = [self._event(order, now, drafts.keys[i] if drafts else None, catalog) for i, order in enumerate(batch)]
-        first_by_id = _first_indexes(events)
-        existing = self._existing_orders(first_by_id, drafts) if drafts else ()
-        new = {order_id: index for order_id, index in first_by_id.items() if order_id not in existing}
-        parents = {order_id: parse_traceparent(traceparents[index]) for order_id, index in first_by_id.items()}
+        return _PreparedBatch(
+            submissions=batch, events=events, now=now, catalog=catalog, drafts=drafts, keys_fetched_at=keys_fetched_at
+        )
+
+    def _append_new_orders(self, batch: _PreparedBatch, traceparents: Sequence[object]) -> dict[str, Order]:
+        """Store each order whose ID is free, with its first jobs. Return the created orders by ID."""
+        index_by_id = _first_indexes(batch.events)
+        taken = self._keys.taken_order_ids(batch.drafts, index_by_id)
+        parents = {order_id: parse_traceparent(traceparents[index]) for order_id, index in index_by_id.items()}
         with self._trace(parents) as traces:
-            requests = {index: self._append_request(events[index], traces[order_id]) for order_id, index in new.items()}
-            new_keys = drafts.new_rows(requests) if drafts and len(batch) <= MAX_BATCH_WITH_KEYS else {}
-            owners = {index: row.owner for index, row in new_keys.items()}
-            created: dict[str, Order] = {}
-            try:
-                if new_keys:  # the orders that lose a race for a key or an ID continue below
-                    self._before_storing()
-                    with_keys = [replace(request, new_key=new_keys.get(index)) for index, request in requests.items()]
-                    created = self._append([events[index] for index in requests], with_keys, keys_fetched_at)
-                    requests = {index: requests[index] for index in requests if events[index].order_id not in created}
-                for index, key in _store_keys(drafts, requests):
-                    owners[index] = key.owner
-                    if key.owner != events[index].customer:  # another process created this customer's key first
-                        events[index] = self._event(batch[index], now, key, catalog)
-                        requests[index] = self._append_request(events[index], traces[events[index].order_id])
-                if not new_keys:
-                    self._before_storing()
-                remaining = [events[index] for index in requests]
-                created |= self._append(remaining, list(requests.values()), keys_fetched_at)
-            finally:
-                for index in (index for index in owners if events[index].order_id not in created):
-                    self._unused_keys[hash(customer_identity(batch[index]))] = owners[index]
-        stored = self._load_orders([order_id for order_id in first_by_id if order_id not in created]) | created
+            requests = {
+                index: self._append_request(batch.events[index], traces[order_id])
+                for order_id, index in index_by_id.items()
+                if order_id not in taken
+            }
+            created = self._keys.store_with_orders(
+                batch.submissions,
+                drafts=batch.drafts,
+                requests=requests,
+                append=partial(self._append, batch),
+                encrypt_again=partial(self._encrypt_again, batch, traces),
+            )
+        return {batch.events[index].order_id: Order(placed=batch.events[index], holds={}) for index in created}
+
+    def _report_outcomes(self, batch: _PreparedBatch, created: dict[str, Order]) -> list[Outcome]:
+        """Return one outcome per submission, by comparing it with the order that is now stored under its ID."""
+        existing = self._load_orders([placed.order_id for placed in batch.events if placed.order_id not in created])
+        stored = existing | created
         return [
             self._outcome(order, placed, stored[placed.order_id], created)
-            for order, placed in zip(batch, events, strict=True)
+            for order, placed in zip(batch.submissions, batch.events, strict=True)
         ]
-
-    def _existing_orders(self, indexes: Mapping[str, int], drafts: KeyDrafts) -> Collection[str]:
-        """Return the order IDs that are taken, at least among the orders that would store a key or an email link."""
-        if drafts.existing_orders is not None:
-            return drafts.existing_orders
-        streams = {order_stream(name): NO_STREAM for name, index in indexes.items() if not drafts.is_stored(index)}
-        return {require_order_id(recorded.stream) for recorded in self._store.read(streams)} if streams else ()
-
-    def _remove_unused_keys(self, batch: Sequence[OrderSubmission], outcomes: Sequence[Outcome]) -> None:
-        """Undo what this or an earlier attempt stored for orders that were rejected, or are known by another ID."""
-        owners = {
-            owner
-            for order, outcome in zip(batch, outcomes, strict=True)
-            if (owner := self._unused_keys.pop(hash(customer_identity(order)), None))
-            and (isinstance(outcome, Refused) or outcome.order_id != order.order_id)
-        }
-        try:
-            if owners:
-                self._prune_keys(owners)
-        except StoreUnavailable as error:
-            log.warning("cannot remove a rejected order's key; run `orderwright customers prune`", reason=error.reason)
 
     def _with_stored_ids(self, batch: Sequence[OrderSubmission]) -> Sequence[OrderSubmission]:
         if not (numbers := [order.shop_order_number for order in batch if order.shop_order_number]):
@@ -257,26 +251,32 @@ class Intake:
                 return placed
             raise
 
-    def _append(
-        self, placed: Sequence[OrderPlaced], requests: Sequence[AppendRequest], keys_fetched_at: float
-    ) -> dict[str, Order]:
-        """Append the events and return the newly created orders by ID."""
+    def _encrypt_again(
+        self, batch: _PreparedBatch, traces: Mapping[str, str], index: int, key: CustomerKey
+    ) -> AppendRequest:
+        """Replace an event of the batch with one that uses this key, and return its append request."""
+        placed = self._event(batch.submissions[index], batch.now, key, batch.catalog)
+        batch.events[index] = placed
+        return self._append_request(placed, traces[placed.order_id])
+
+    def _append(self, batch: _PreparedBatch, requests: Mapping[int, AppendRequest]) -> set[int]:
+        """Commit the requests, notify the workers, and return the batch indexes of the created orders."""
         if not requests:
-            return {}
-        if self._clock() - keys_fetched_at > KEY_TTL_S:
+            return set()
+        if self._clock() - batch.keys_fetched_at > KEY_TTL_S:
             raise StoreUnavailable("the cached encryption keys expired before the orders were stored; try again")
         reach("before_accept")
-        results = self._store.append(requests)
+        results = self._store.append(list(requests.values()))
         reach("after_accept_before_announce")
-        new = [
-            pair
-            for pair, result in zip(zip(placed, requests, strict=True), results, strict=True)
-            if result.outcome == "appended"
+        created = [index for index, result in zip(requests, results, strict=True) if result.outcome == "appended"]
+        due_steps = [
+            (job.key.step, batch.events[index].order_id)
+            for index in created
+            for job in requests[index].new_jobs
+            if job.due is None
         ]
-        self._wake_workers(
-            [(job.key.step, event.order_id) for event, request in new for job in request.new_jobs if job.due is None]
-        )
-        return {event.order_id: Order(placed=event, holds={}) for event, _ in new}
+        self._wake_workers(due_steps)
+        return set(created)
 
     def _append_request(self, placed: OrderPlaced, traceparent: str) -> AppendRequest:
         stream = order_stream(placed.order_id)
@@ -357,13 +357,6 @@ def _first_indexes(events: Sequence[OrderPlaced]) -> dict[str, int]:
     for index, placed in enumerate(events):
         indexes.setdefault(placed.order_id, index)
     return indexes
-
-
-def _store_keys(drafts: KeyDrafts | None, indexes: Collection[int]) -> list[tuple[int, CustomerKey]]:
-    """Commit the keys and email links that these orders lack, and return those keys by index."""
-    if drafts is None or not (missing := [index for index in indexes if not drafts.is_stored(index)]):
-        return []
-    return list(zip(missing, drafts.store(missing), strict=True))
 
 
 def _refused(order_id: str, refusal: CommandRefused, *, is_known: bool = False) -> Refused:
