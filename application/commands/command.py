@@ -9,6 +9,7 @@ from typing import Any, ClassVar, TypeVar
 
 from msgspec.structs import replace
 
+from orderwright.application.commands.outside_refunds import with_outside_refunds
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.commands.validation import Lines
@@ -162,6 +163,11 @@ class OrderCommand(ABC):
     def effect(self, _change: Transition, /) -> Effect:
         """Describe the money and units that an applied command affects."""
         return Effect()
+
+    def reported_effect(self, change: Transition, context: CommandContext, /) -> Effect:
+        """Return `effect`, and add how refunds outside the gateway are paid. Subclasses override only `effect`."""
+        paid = context.linked.get(change.before.paid_order_id(), change.before)
+        return with_outside_refunds(self.effect(change), paid=paid, events=change.events)
 
     def notice(self, _after: OrderView, /) -> str:
         """Return what the caller must know about the order after the command, even if nothing changed."""

@@ -45,7 +45,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     Each run pays another refund, unless you repeat its --key. For a lost, damaged or returned parcel, use `parcels
     refund`. For goods that the customer sends back, use `returns create`.
     """
-    from orderwright.application.payments.refund_commands import RefundOrder
+    from orderwright.application.payments.refund_commands import RefundOrder, latest_refund_of
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
@@ -53,7 +53,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
         minor_units = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
-        earlier = handler.latest_refund_of(encoded, minor_units) if minor_units and not cli.key else None
+        earlier = latest_refund_of(handler.load_view(encoded), minor_units) if minor_units and not cli.key else None
         request = RefundOrder(
             order_id,
             lines=lines,
