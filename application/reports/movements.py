@@ -109,12 +109,20 @@ def _payment_of(recorded: RecordedEvent, history: Sequence[RecordedEvent]) -> Re
 
 
 def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderView | None:
-    """Return the order whose cash this replacement collects, as it was before the replacement."""
+    """Return the order whose cash this replacement collects, as it was before the replacement.
+
+    If a shop's order has changed its payment rules, a repeated replacement keeps those of the first one.
+    """
     for recorded in history:
         if isinstance(recorded.event, ReplacementLinked) and recorded.event.to_collect:
             order_id = recorded.event.paid_order_id
             earlier = [each for each in store.read_orders([order_id]) if each.position < recorded.position]
-            return view_of(order_id, earlier)
+            original = view_of(order_id, earlier)
+            if recorded.event.order_id != order_id:
+                first = _original(store, store.read_orders([recorded.event.order_id]))
+                if first and first.process.shop.is_paid_later() != original.process.shop.is_paid_later():
+                    return first
+            return original
     return None
 
 

@@ -4,7 +4,8 @@ An entry is the amount by which one commit changed what the accounts call receiv
 events, so it never changes. A correction is a new entry with a negative amount. Amounts are in minor units.
 
 The entries add up to the order's balance, with one exception. The balance counts the cash of a reshipped parcel on the
-original order at once. The journal lists it on the replacement, when that collects it.
+original order at once. The journal lists it on the replacement, when that collects it. It stays on the
+original order if a connected shop reported that order's payments when staff reshipped, whatever the shop does later.
 """
 
 from collections import Counter
@@ -29,8 +30,9 @@ from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.core.events import ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
+from orderwright.domain.process.payments.cash_on_delivery import due_for_replacement
 from orderwright.domain.process.payments.money_owed import owed_by_choice
-from orderwright.domain.returns import ClaimOpened, ReturnReceived
+from orderwright.domain.returns import ClaimOpened, ReturnReceived, ReturnSettled
 
 UNSPECIFIED = "unspecified"
 """The means of payment if no event names it, as for store credit."""
@@ -73,6 +75,8 @@ def entries(
         cause = None
         for recorded in commit:
             view = extend(view, recorded.stream, [recorded.event])
+            if isinstance(recorded.event, ReturnSettled) and recorded.event.replacement_id:
+                journal.add_replacement(view, recorded.event)
             if isinstance(recorded.event, OUTSIDE_EVENTS):
                 cause = recorded
         if cause:
@@ -96,6 +100,8 @@ class _Journal:
         self._received = Counter[int]()
         self._returned = Counter[int]()
         self._by_payment: dict[int, Counter[int]] = {}  # how each recorded payment was divided, by its number
+        self._by_replacement: dict[str, int] = {}  # the cash that each replacement's own journal is to list
+        self._was_paid_later = False
         self._known_parts = 0
         self._arrived = 0
         self._outside_returned = 0
@@ -103,15 +109,20 @@ class _Journal:
         self._all_received = 0
         self._all_returned = 0
 
+    def add_replacement(self, view: OrderView, settled: ReturnSettled) -> None:
+        is_reported = payer.outside_payments(view).is_reported
+        self._by_replacement[settled.replacement_id] = 0 if is_reported else due_for_replacement(view, settled.number)
+
     def add(self, view: OrderView, cause: object) -> Iterator[Entry]:
         """Yield the entries for the change of the accounts since the last call."""
         outside = outside_account(view)
+        self._was_paid_later |= view.process.shop.is_paid_later()
         if self._original:
             arrived = _collected_by_replacement(view, self._original)
             cash_parts = payer.promised_first(self._original.placed)[:1]
             received = Counter({_name(self._original, part): arrived - self._arrived for part in cash_parts})
         else:
-            arrived = outside.received - _passed_on(view)
+            arrived = outside.received - self._left_to_replacements(view)
             if isinstance(cause, RecordedPaymentReversed) and self._arrived - arrived == cause.amount.amount:
                 shares = Counter({index: -share for index, share in self._by_payment[cause.number].items()})
                 self._received.update(shares)
@@ -131,6 +142,16 @@ class _Journal:
         self._all_returned = all_returned
         yield from (Entry(means, received=amount) for means, amount in received.items() if amount)
         yield from (Entry(means, returned=amount) for means, amount in returned.items() if amount)
+
+    def _left_to_replacements(self, view: OrderView) -> int:
+        """Return the received cash to omit here. A shop's order can start or cease to be paid later after a reshipment."""
+        if not self._was_paid_later:
+            return _passed_on(view)
+        unpaid = view.process.unpaid_replacements  # this includes the replacements of replacements
+        failed = sum(cash for order_id, cash in unpaid.items() if self._by_replacement.get(order_id) != 0)
+        listed = max(0, sum(self._by_replacement.values()) - failed)
+        payments = payer.outside_payments(view)
+        return min(listed, payments.received if payments.is_reported else _passed_on(view))
 
     def _receive(self, view: OrderView, amount: int) -> Counter[int]:
         """Divide a receipt, or its reversal, among the parts. Promised parts are paid last and reversed first."""
@@ -159,7 +180,7 @@ class _Journal:
         amount -= max(0, self._owed_by_choice - by_choice)
         self._owed_by_choice = by_choice
         received = self._received.copy()
-        if passed_on := _passed_on(view):
+        if passed_on := self._left_to_replacements(view):
             received[view.placed.settled.index(payer.promised_first(view.placed)[0])] += passed_on
         held = received - self._returned
         shares = Counter[int]()

@@ -17,6 +17,7 @@ from orderwright.application.shops.draft import Draft
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.shop_connection import PAID_TWICE, PARTLY_PAID
+from orderwright.domain.process.payments.cash_on_delivery import cash_for_replacement
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 from orderwright.domain.values import Money, format_money
 
@@ -38,7 +39,12 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
         is_paid_later = before.is_paid_later and _check_recorded_payment(draft, order)
     else:
         needs_record = order.pays_later or order.received is None or bool(draft.view.placed.cash_on_delivery)
-        is_current = order.status == "open" or draft.is_first_read()
+        # The rules of direct orders count reshipped cash as received, and an upgrade must not cause a receipt.
+        has_reshipped_cash = any(
+            settled.replacement_id and cash_for_replacement(draft.view, settled)
+            for settled in draft.view.returns.settlements()
+        )
+        is_current = (order.status == "open" and not has_reshipped_cash) or draft.is_first_read()
         is_paid_later = before.is_paid_later or is_assumed or (needs_record and is_current)
 
     if not is_paid_later:

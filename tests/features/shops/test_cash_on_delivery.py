@@ -136,6 +136,55 @@ def test_the_cash_of_a_reshipped_parcel_counts_once(shop, platform):
     assert all(means.casefold().startswith("cash on delivery") for means, _ in rows)
 
 
+def reship_first_of_two_parcels(shop, order):
+    shop.execute(c.ShipParcel, order, lines={1: 1}, tracking="1Z1")
+    shop.settle()
+    shop.execute(c.ShipParcel, order, parcel=2, tracking="1Z2")
+    shop.settle()
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned")
+    return shop.execute(c.ResolveParcel, order, parcel=1, resolution="replace").effect.replacement_id
+
+
+@pytest.mark.parametrize(
+    "steps", ["delivered pay", "pay delivered", "pay lost close", "lost close pay", "pay lost reship delivered"]
+)
+def test_reshipped_cash_counts_once_if_the_shop_then_reports_the_payment(shop, platform, steps):
+    order = shop.order({"CUP": 2}, method="cod")
+    replacement = reship_first_of_two_parcels(shop, order)
+    shop.settle()
+    for step in steps.split():
+        earlier = movements(shop.memory.store, "position net")
+        if step == "pay":
+            (shop.fake.pay_by_card if platform == "woocommerce" else shop.fake.pay)(order)
+        elif step == "close":
+            shop.memory.do(c.ResolveParcel(replacement, resolution="none"))
+        elif step == "reship":
+            replacement = shop.memory.do(c.ResolveParcel(replacement, resolution="replace")).effect.replacement_id
+        else:
+            shop.memory.do(c.ShipParcel(replacement, tracking=f"1Z{step}"))
+            shop.memory.do(c.RecordDelivery(replacement, parcel=1, outcome=step))
+        shop.settle()
+        assert movements(shop.memory.store, "position net")[: len(earlier)] == earlier
+    assert net_and_debts(shop) == (2480, [])
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_reshipped_cash_counts_on_the_original_order_if_its_amount_was_in_doubt(shop):
+    order = shop.order({"CUP": 2}, method="cod")
+    shop.ship(order)
+    shop.settle()
+    shop.fake.orders[order].received = 100
+    shop.fake.touch(shop.fake.orders[order], "orders/updated")
+    shop.settle()
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned")
+    replacement = shop.execute(c.ResolveParcel, order, resolution="replace").effect.replacement_id
+    shop.settle()
+    shop.memory.do(c.ShipParcel(replacement, tracking="1Z3"))
+    shop.memory.do(c.RecordDelivery(replacement, parcel=1, outcome="delivered"))
+    shop.fake.pay(order)
+    assert net_and_debts(shop) == (2480, [])
+
+
 def net_and_debts(shop):
     shop.settle()
     debts = [item.amount.amount for item in shop.items() if item.kind == "money_owed"]

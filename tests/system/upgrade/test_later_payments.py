@@ -8,9 +8,7 @@ from datetime import UTC, datetime, timedelta
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.system.upgrade.installation import Installation
-from tests.system.upgrade.releases import checkout_release
-
-LAST_WITH_ASSUMED_PAYMENTS = "b423f0e2"
+from tests.system.upgrade.releases import RELEASE_0_7_0, checkout_release
 
 
 def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database, simulator, tmp_path):
@@ -23,7 +21,7 @@ def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database,
             "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
             "ORDERWRIGHT_SHOPS": json.dumps({"main": settings}),
         }
-        old = Installation(checkout_release(LAST_WITH_ASSUMED_PAYMENTS, tmp_path / "old", environment), empty_database)
+        old = Installation(checkout_release(RELEASE_0_7_0, tmp_path / "old", environment), empty_database)
         shops = json.dumps({"main": settings | {"pay_later_methods": ["bacs"]}})
         new = Installation(Program(tmp_path, environment | {"ORDERWRIGHT_SHOPS": shops}), empty_database)
         old.run("migrate up")
@@ -54,6 +52,41 @@ def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database,
             new.await_workers()
             new.attention()
         new.run("replay --verify")
+
+
+def test_cash_that_was_reshipped_before_the_upgrade_counts_once(empty_database, simulator, tmp_path):
+    with closing(FakeWooCommerce(live=True)) as shop:
+        environment = {
+            "DATABASE_URL": empty_database,
+            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+            "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
+            "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings() | {"include_unpaid": True}}),
+        }
+        old = Installation(checkout_release(RELEASE_0_7_0, tmp_path / "old", environment), empty_database)
+        new = Installation(Program(tmp_path, environment), empty_database)
+        old.run("migrate up")
+        shop.add_product("CUP", stock=50)
+        old.run("stock receive MAIN CUP 50 --delivery D-1")
+        order = shop.checkout({"CUP": 2}, method="cod")
+        replacement = f"{order}-R1"
+        with old.program.running("worker") as worker:
+            ship(old)
+            old.run(f"parcels shipped {order} --line 1:1 --tracking 1Z1")
+            old.await_workers()
+            old.run(f"parcels reship {order} --parcel 1 --problem returned")
+            ship(old)
+            worker.stop()
+
+        new.run("migrate up")
+        with new.program.running("worker"):
+            shop.set_status(order, "processing")
+            ship(new)
+            assert receipts(new) == []
+            new.run(f"parcels shipped {order} --parcel 2 --tracking 1Z2")
+            ship(new, replacement)
+            new.run(f"orders parcel {replacement} 1 delivered")
+            new.run(f"orders parcel {order} 2 delivered")
+            assert [net for *_, net in receipts(new)] == ["14.90", "10.00"]
 
 
 def ship(installation, *orders):

@@ -13,7 +13,7 @@ from tests.kit.orders import order_document
 from tests.kit.program import Program
 from tests.kit.shop.connected import STAFF, ConnectedShop
 from tests.kit.shop.stock_history import follow, on_hand
-from tests.system.upgrade.releases import RELEASE_0_6_0, checkout_release
+from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_7_0, checkout_release
 
 pytestmark = pytest.mark.night
 OPTIONS = {"follow_stock": True, "publish_stock": True}
@@ -99,7 +99,7 @@ def test_a_product_that_was_split_ships_its_orders_and_stays_split_until_a_count
 
 def test_an_open_order_for_a_variation_stays_a_duplicate_and_leads_to_a_count(postgres_server, tmp_path):
     with closing(FAKES["woocommerce"](live=True)) as fake, ExitStack() as stack:
-        shop = OlderShop(fake, postgres_server.dsn, tmp_path, stack, release="b423f0e2")
+        shop = OlderShop(fake, postgres_server.dsn, tmp_path, stack, release=RELEASE_0_7_0)
         fake.add_product("SHIRT", stock=30)
         fake.add_variant("SHIRT-M", stock=None)
         in_shop = fake.checkout({"SHIRT-M": 1})
