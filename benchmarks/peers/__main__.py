@@ -41,6 +41,7 @@ from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
 from benchmarks.peers.job import SCHEMA, SKUS, make_order, submit_all
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.result_tables import median_and_range, ratios
+from benchmarks.saved_results import Rounds, save_results
 from orderwright import OrderProducer
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.faults.rabbitmq import pid_of
@@ -260,7 +261,8 @@ def _run_round(case: Case, peers: Mapping[str, Peer], broker: Server | None) -> 
         yield name, result
 
 
-def _compare(case: Case, peers: Mapping[str, Peer], broker: Server | None, rounds: int) -> None:
+def _compare(case: Case, peers: Mapping[str, Peer], broker: Server | None, rounds: int) -> dict[str, Rounds]:
+    """Print a table of the case, and return each system's rounds."""
     results: dict[str, list[Result]] = defaultdict(list)
     for _ in range(rounds):
         for name, result in _run_round(case, peers, broker):
@@ -277,6 +279,10 @@ def _compare(case: Case, peers: Mapping[str, Peer], broker: Server | None, round
     for name, runs in results.items():
         speedups = (ratios(rates[ours], rates[name]) for ours in ORDERWRIGHT)
         _print_row(name, *map(median_and_range, (rates[name], [run.cpu_ms for run in runs], *speedups)))
+    return {
+        name: [{"orders": run.orders, "orders_per_s": run.per_s, "cpu_ms_per_order": run.cpu_ms} for run in runs]
+        for name, runs in results.items()
+    }
 
 
 def _print_row(name: str, *cells: str) -> None:
@@ -290,6 +296,7 @@ def main() -> None:
     parser.add_argument("--orders", type=int, help="orders per run, for every system")
     parser.add_argument("--cases", nargs="+", choices=list(CASES), default=list(CASES))
     parser.add_argument("--peers", nargs="*", choices=list(PEERS), default=FASTEST_PEERS)
+    parser.add_argument("--save", type=Path, metavar="FILE", help="save the rounds as JSON")
     options = parser.parse_args()
     peers = {name: PEERS[name] for name in options.peers}
     needs_rabbitmq = any(name.startswith("celery") for name in peers)
@@ -299,17 +306,21 @@ def main() -> None:
     if needs_temporal and shutil.which(temporal_server.PROGRAM) is None:
         parser.exit(1, f"{temporal_server.NOT_INSTALLED}\n")
     with fresh_database() as dsn:
-        print(*describe(dsn), sep="\n")
+        machine = describe(dsn)
+    print(*machine, sep="\n")
     print("peers:  ", ", ".join(PACKAGES))
     if needs_temporal:
         print("        ", temporal_server.describe_server())
+    measured = {}
     with _rabbitmq() if needs_rabbitmq else nullcontext() as broker:
         for name in options.cases:
             case = CASES[name]
             if options.orders:
                 case = replace(case, peer_orders=options.orders, our_orders=options.orders)
             print(f"\n{name}")
-            _compare(case, peers, broker, options.rounds)
+            measured[name] = _compare(case, peers, broker, options.rounds)
+    if options.save:
+        save_results(options.save, machine=machine, cases=measured)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ The parts are:
 
 - custom: a projection with one row per order, with and without `batch.get`, and a bare read of the same events.
 - loop: that projection, and a hand-written bulk loop over the `eventsourcing` library.
-- runner: that projection, and the library's own runner. The runner is slow, so it runs only in the first round.
+- runner: that projection, and the library's own runner.
 - built-in: the four built-in read models.
 - movements: the rows that `report movements` receives, and the rows and index entries that PostgreSQL scans for it.
 - growth: the built-in read models with a tenth of the orders, and with orders that never ship. It runs only on request.
@@ -22,10 +22,12 @@ import signal
 import sys
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
+from pathlib import Path
 from statistics import median
 
 from benchmarks.machine import describe
 from benchmarks.replay.installation import Figures, Installation, installation
+from benchmarks.saved_results import Rounds, save_results
 
 DEFAULT_PARTS = ("custom", "loop", "runner", "built-in", "movements")
 CUSTOM_CASES = {
@@ -52,15 +54,16 @@ BUILT_IN_MEMORY_AIM = 1.1
 MOVEMENTS_AIM = 1.25
 
 
-def compare_custom(ours: Installation, *, parts: Collection[str], orders: int, rounds: int) -> None:
+def compare_custom(ours: Installation, *, parts: Collection[str], orders: int, rounds: int) -> dict[str, Rounds]:
+    """Print a table of the custom projections, and return the rounds of each."""
     runs = {case: list[Figures]() for part, cases in CUSTOM_CASES.items() if part in parts for case in cases}
-    _print_header(f"{ours.count_events(handled_only=True):,} handled events")
+    events = ours.count_events(handled_only=True)
+    _print_header(f"{events:,} handled events")
     if "loop" in parts or "runner" in parts:
         ours.measure("copy_log")
-    for number in range(rounds):
+    for _ in range(rounds):
         for case, results in runs.items():
-            if case != "runner" or number == 0:
-                results.append(ours.measure(case))
+            results.append(ours.measure(case))
         ours.require_identical([case for case in runs if case != "bare_read"], orders=orders)
     for case, results in runs.items():
         _print_row(LABELS[case], results)
@@ -68,6 +71,7 @@ def compare_custom(ours: Installation, *, parts: Collection[str], orders: int, r
         if case in runs and baseline in runs:
             ratios = [ratio.cpu_s for ratio in map(_ratios, runs[case], runs[baseline])]
             _print_ratio(f"CPU time, {LABELS[case]} / {LABELS[baseline]}", ratios, aim=aim)
+    return {case: [{"events": events, **run._asdict()} for run in results] for case, results in runs.items()}
 
 
 def compare_built_in(ours: Installation, *, other: Installation | None, rounds: int) -> None:
@@ -140,11 +144,15 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--parts", nargs="+", choices=[*DEFAULT_PARTS, "growth"], default=DEFAULT_PARTS)
     parser.add_argument("--compare", metavar="COMMIT", help="the commit to compare with; the aims refer to b423f0e2")
+    parser.add_argument("--save", type=Path, metavar="FILE", help="save the rounds of the custom projections as JSON")
     options = parser.parse_args()
     parts = set(options.parts)
+    if options.save and not parts & CUSTOM_CASES.keys():
+        parser.error(f"--save needs one of the parts {', '.join(CUSTOM_CASES)}")
     with ExitStack() as stack:
         ours = stack.enter_context(installation(options.orders))
-        print(*describe(ours.dsn), sep="\n")
+        machine = describe(ours.dsn)
+        print(*machine, sep="\n")
         other = None
         if options.compare and parts & {"built-in", "movements"}:
             other = stack.enter_context(installation(options.orders, commit=options.compare))
@@ -153,7 +161,9 @@ def main() -> None:
         if "movements" in parts:
             compare_movements(ours, other=other)
         if parts & CUSTOM_CASES.keys():
-            compare_custom(ours, parts=parts, orders=options.orders, rounds=options.rounds)
+            measured = compare_custom(ours, parts=parts, orders=options.orders, rounds=options.rounds)
+            if options.save:
+                save_results(options.save, machine=machine, cases={"custom": measured})
     if "growth" in parts:
         compare_sizes(options.orders)
 
