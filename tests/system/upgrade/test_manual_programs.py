@@ -1,18 +1,30 @@
-"""The programs in the manual of release 0.6.0 give the same results with that release and with this checkout."""
+"""The programs in the manuals of 0.6.0 and 0.7.0 give the same results and send the same messages with this checkout."""
 
+import re
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from difflib import ndiff
 
 import pytest
 
 from tests.kit.docs.page import Page
+from tests.kit.fork_server import fork_server
 from tests.kit.paths import ROOT
 from tests.kit.postgres.backups import execute, run
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
-from tests.system.upgrade.releases import RELEASE_0_6_0, await_event, checkout_release
+from tests.system.upgrade.json_output import differences
+from tests.system.upgrade.manual_scenarios import EDIT, PAY_PART, RECEIVE, REFUND, REMOVE, REPAY, RETURN, record
+from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_7_0, await_event, checkout_release
 
-pytestmark = [pytest.mark.night, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.night, pytest.mark.timeout(900)]
 
+RELEASES = {"0.6.0": RELEASE_0_6_0, "0.7.0": RELEASE_0_7_0}
+CLIENT_OUTPUT = {
+    "0.6.0": ["placed []", "10", "applied", "SHOP-1 OTHER", "held"],
+    "0.7.0": ["placed []", "10", "applied", "placed OTHER", "('in_review', None)"],
+}
 CHECKOUT = """
 import os, psycopg, orderwright.outbox
 
@@ -23,7 +35,7 @@ basket_id = 1
 order = ORDER | {"order_id": "OUTBOX-1"}
 """
 USE_THE_MODULES = """
-import shop_api, test_daily_revenue
+import asyncio, shop_api, test_daily_revenue
 
 print(status.state)
 test_daily_revenue.test_a_refund_reduces_revenue()
@@ -40,8 +52,38 @@ KNIFE = order_line(
     ship_to={"name": "Example Customer", "street": "Rue 1", "city": "Paris", "country": "FR"},
 )
 
+# The expected differences. Each comment quotes a corrected result in `docs/operations/release-steps.md`.
+# "An edit without `notify` sends no email, as in 0.6.0."
+EDITS_WITHOUT_NOTIFY = {
+    ("cash-edit", EDIT): ["- New amount to pay: order cash-edit (€30.80)"],
+    ("invoice-edit", EDIT): ["- New amount to pay: order invoice-edit (€30.80)"],
+    ("invoice-remove", REMOVE): ["- New amount to pay: order invoice-remove (€18.80)"],
+    ("transfer-remove", REMOVE): ["- New amount to pay: order transfer-remove (€18.80)"],
+}
+# "A customer gets an email when the amount to pay changes"
+CHANGED_AMOUNTS = {
+    ("invoice-parts", PAY_PART): ["+ New amount to pay: order invoice-parts (€10.00, €14.80)"],
+    ("invoice-return", REFUND): ["+ New amount to pay: order invoice-return (€19.80)"],
+    ("invoice-return", f"{RECEIVE} --earlier-refunds ignore"): ["+ New amount to pay: order invoice-return (€5.90)"],
+}
+# "Staff are asked whether a lowered invoice was paid only if the answer can change what is owed."
+LOWERED_INVOICES = ("invoice-remove", "invoice-return", "invoice-write-off")
 
-def write_programs(source, directory):
+REPAYMENT_NOTE = [
+    "- The refund may take a few days to appear on your statement.",
+    "+ If you have any questions about this refund, please reply to this email.",
+]
+REWORDED_IN_0_7_0 = {
+    ("invoice-paid", REPAY): REPAYMENT_NOTE,
+    ("prepaid-refund", REPAY): REPAYMENT_NOTE,
+    ("invoice-return", RETURN): [
+        "+ €19.80 is still to pay for this order. If you have already paid, you do not need to do anything."
+    ],
+}
+EMAIL_CHANGES = {"0.6.0": CHANGED_AMOUNTS | REWORDED_IN_0_7_0, "0.7.0": EDITS_WITHOUT_NOTIFY}
+
+
+def write_programs(version, source, directory):
     """Write the manual's modules, and join its fragments into `main.py`."""
     names = ("python-client", "submit-orders", "event-feed", "custom-steps", "business-rules")
     pages = {name: Page(f"{source}/docs/how-to/{name}.md") for name in names}
@@ -53,24 +95,27 @@ def write_programs(source, directory):
         'projections = ["daily_revenue:DailyRevenue"]\n'
     )
     client = pages["python-client"].blocks("python")[:3]
-    outbox = pages["submit-orders"].blocks("python")[:2]
+    if version == "0.7.0":
+        client.append('print(await_payment("SHOP-1"))')
+    outbox = [block for block in pages["submit-orders"].blocks("python") if "outbox." in block]
     (directory / "main.py").write_text("\n".join([*client, CHECKOUT, *outbox, USE_THE_MODULES]))
 
 
 @pytest.mark.parametrize("release", ["old", "new"])
-def test_the_programs_give_the_released_results(release, empty_database, simulator, tmp_path):
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_programs_give_the_released_results(version, release, empty_database, simulator, tmp_path):
     environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
-    old = checkout_release(RELEASE_0_6_0, tmp_path, environment)
+    old = checkout_release(RELEASES[version], tmp_path, environment)
     cli, source = (old, old.source) if release == "old" else (Program(tmp_path, environment), ROOT)
     python = Program(tmp_path, environment | {"PYTHONPATH": str(source / "src")}, command=[sys.executable])
-    write_programs(old.source, tmp_path)
+    write_programs(version, old.source, tmp_path)
     run(cli, "migrate up")
     run(cli, "stock receive MAIN CUP-GREEN 10 --delivery D-1")
     with cli.running("projector"):
         run(cli, "projections wait --timeout 60")
 
     output = run(python, "main.py").out.splitlines()
-    assert output == ["placed []", "10", "applied", "SHOP-1 OTHER", "held", "pending", "placed", "422"]
+    assert output == [*CLIENT_OUTPUT[version], "pending", "placed", "422"]
 
     assert cli.call("submit", "-", stdin=KNIFE).code == 0
     with python.running("announce.py") as subscriber:
@@ -87,3 +132,78 @@ def test_the_programs_give_the_released_results(release, empty_database, simulat
         await_event(cli, "OrderClosed", "order-WEB-1")
         run(cli, "projections wait --timeout 60")
     assert execute(empty_database, "SELECT currency, net FROM daily_revenue") == [("EUR", 3080)]
+
+
+@pytest.fixture(scope="module")
+def recordings(postgres_server, tmp_path_factory):
+    """The recordings of both releases and of the checkout, which run at the same time."""
+    fork_server()  # start it once, before the threads use it
+    with ExitStack() as databases, ThreadPoolExecutor() as pool:
+        futures = {}
+        for version in (*RELEASES, "checkout"):
+            folder = tmp_path_factory.mktemp("scenarios")
+            environment = {"DATABASE_URL": databases.enter_context(postgres_server.empty_database())}
+            if version in RELEASES:
+                cli = checkout_release(RELEASES[version], folder, environment)
+            else:
+                cli = Program(folder, environment)
+            futures[version] = pool.submit(record, cli)
+        return {version: future.result() for version, future in futures.items()}
+
+
+def email_changes(old, new):
+    """Return the removed and added emails of each command, and the changed lines of those that both releases sent."""
+    changes = {}
+    for key in old.emails.keys() | new.emails.keys():
+        before = old.emails.get(key, [])
+        after = new.emails.get(key, [])
+        if len(before) != len(after):
+            changes[key] = [f"- {summarize(email)}" for email in before if email not in after]
+            changes[key] += [f"+ {summarize(email)}" for email in after if email not in before]
+        elif before != after:
+            lines = ndiff(text_lines(before), text_lines(after))
+            changes[key] = [line for line in lines if line[0] in "+-"] or differences(before, after)
+    return changes
+
+
+def summarize(email):
+    amounts = re.findall(r"€\d+\.\d\d", " ".join(email["plain"]))
+    return f"{email['Subject']} ({', '.join(amounts)})"
+
+
+def text_lines(emails):
+    return [line for email in emails for line in (email["recipient"], email["Subject"], *email["plain"]) if line]
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_commands_send_the_same_emails(version, recordings):
+    assert email_changes(recordings[version], recordings["checkout"]) == EMAIL_CHANGES[version]
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_commands_send_the_same_webhooks(version, recordings):
+    old = recordings[version]
+    new = recordings["checkout"]
+
+    assert [event["type"] for event in old.webhooks["card-refund", REFUND]] == ["payment.refunded"]
+    assert new.webhooks == old.webhooks
+    assert new.stock == old.stock
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_commands_give_the_same_orders_and_move_the_same_money(version, recordings):
+    old = recordings[version]
+    new = recordings["checkout"]
+    expected = dict(old.orders)
+    for order_id in LOWERED_INVOICES:
+        items = [item for item in old.orders[order_id]["attention"] if item["kind"] != "payment_check"]
+        expected[order_id] = old.orders[order_id] | {"attention": items}
+
+    assert differences(expected, new.orders) == []
+    assert new.ledger == old.ledger
+
+
+def test_the_comparison_detects_that_0_7_0_sends_an_email_after_an_edit_without_notify(recordings):
+    changes = email_changes(recordings["0.6.0"], recordings["0.7.0"])
+
+    assert changes.keys() - EMAIL_CHANGES["0.6.0"].keys() == EDITS_WITHOUT_NOTIFY.keys()
