@@ -87,13 +87,12 @@ def current_release(server):
     return server.run_script("readlink /opt/orderwright/current").strip()
 
 
-def open_report(server, *, name="report"):
-    """Leave a transaction open on the order list, and return its server process.
+def open_report(server, *, name="report", query="SELECT FROM order_summary_v1"):
+    """Leave a transaction open after the query, and return its server process.
 
     `migrate preflight` ignores the transaction if its application name starts with "orderwright".
     """
-    query = "BEGIN; SELECT FROM order_summary_v1;"
-    server.run_script(f"({{ echo '{query}'; sleep infinity; }} | PGAPPNAME={name} {PSQL}) >/dev/null 2>&1 &")
+    server.run_script(f"({{ echo 'BEGIN; {query};'; sleep infinity; }} | PGAPPNAME={name} {PSQL}) >/dev/null 2>&1 &")
     session = f"SELECT pid FROM pg_stat_activity WHERE application_name = '{name}' AND query LIKE 'SELECT%'"
     await_that(lambda: Operator(server).psql(session), within_s=60)
     return Operator(server).psql(session)[0]

@@ -1,5 +1,6 @@
-"""Run `upgrade.sh` on a running release 0.6.0 that has work of every kind. A report blocks the first attempt."""
+"""Run `upgrade.sh` on a running release that has work of every kind. A report blocks the first attempt."""
 
+import csv
 import json
 import re
 from collections import Counter
@@ -27,12 +28,12 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import RELEASE_0_6_0
+from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_7_0
 
 pytestmark = [
     pytest.mark.night,
     pytest.mark.process,
-    pytest.mark.timeout(1200),
+    pytest.mark.timeout(1800),
     pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason()),
 ]
 
@@ -70,12 +71,16 @@ with psycopg.connect("dbname=shop") as connection:
 """
 SETTINGS = (
     'custom_steps = ["erp_step:erp", "erp_step:approval"]',
+    'projections = ["daily_revenue:DailyRevenue"]',
     'warehouse_service = ""',
     f'warehouses = [{{id = "MAIN", service = "{GATEWAY}"}}, {{id = "STORE", service = "manual"}}, {{id = "DOCK"}}]',
     'outbox_url = "postgresql:///shop"',
     'webhook_allowed_networks = "127.0.0.1"',
 )
 SHOP_WEBHOOKS = "http://127.0.0.1:8080/webhooks/shops/main"
+AS_OWNER = "sudo -u postgres -g orderwright orderwright"
+BLOCKING_QUERY = "SELECT FROM checkpoints WHERE false FOR SHARE"
+"""Its table lock blocks a migration that resets a read model, but no running process."""
 
 INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000, "paid_later": True}]}
 CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
@@ -125,7 +130,17 @@ class PausingOperator(Operator):
         await_that(lambda: re.search(rf"version\W+{self._version}\b", self.server.run_script(applied)), within_s=90)
 
     def jobs(self):
-        return {tuple(row.split("|")) for row in self.psql("SELECT order_id, step FROM step_runs")}
+        """Count the jobs of each order and step."""
+        return Counter(tuple(row.split("|")) for row in self.psql("SELECT order_id, step FROM step_runs"))
+
+    def receipts(self):
+        """Return the order and amount of each payment that did not pass through the gateway."""
+        report = self.run("report movements --from $(date -Idate -d -1day) --to $(date -Idate -d +1day) --output csv")
+        rows = csv.DictReader(report.splitlines())
+        return Counter((row["order_id"], row["net"]) for row in rows if row["type"] == "receipt")
+
+    def unpaid_orders(self):
+        return {order["order_id"] for order in self.query("orders list --awaits-payment")}
 
     def await_job(self, order, step):
         await_that(lambda: (order, step) in self.jobs(), lambda: (order, step, self.jobs()), within_s=90)
@@ -137,7 +152,9 @@ def start_old_release(old, shop):
     old.server.write("/etc/orderwright/code/erp_step.py", STEPS)
     shell("sudo -u postgres createdb --owner orderwright shop")
     shell("sudo -u orderwright psql -X --set ON_ERROR_STOP=1 shop", stdin=old.run("migrate sql --outbox"))
+    shell(f"cp {OLD}/source/examples/daily_revenue.py /etc/orderwright/code")
     connect_adapter_and_shop(old, shop, *SETTINGS)
+    shell(f"{AS_OWNER} migrate up")
     old.run("stock receive MAIN CUP 100 --delivery D-1")
     old.run("stock receive STORE POT 100 --delivery D-2")
     old.run("stock receive DOCK JUG 100 --delivery D-3")
@@ -175,7 +192,8 @@ def leave_waiting_orders(old):
     await_that(lambda: old.sql(PAYMENTS, "SELECT 1 FROM ledger WHERE operation = 'refund'"), old.history, within_s=90)
 
 
-def leave_a_job_of_each_step(old):
+def leave_a_job_of_each_step(old, shop):
+    """Return the shop's order whose parcel is in transit with cash on delivery."""
     old.pause("notify", "refund", "return_label", "surcharge", "undo", "void", "refund_label", "expire")
     old.run("orders cancel VOID --reason customer")
     old.await_job("VOID", "refund_label")
@@ -195,9 +213,17 @@ def leave_a_job_of_each_step(old):
         old.pause(step)
         old.submit({step: {"tags": ["erp"], "sku": "JUG" if step == "hand_over" else "CUP"}})
         old.await_job(step, step)
+        if step == "deliver":
+            in_transit = shop.checkout({"CUP": 2}, method="cod")
+            await_completed(shop, in_transit)
     old.pause("cancel", "sync")
     old.run("payments sync REFUND-PENDING")
     old.run("orders cancel CANCEL --reason customer")
+    return in_transit
+
+
+def await_completed(shop, *sales):
+    await_that(lambda: {shop.state(sale) for sale in sales} == {"completed"}, within_s=90)
 
 
 def upgrade_when_the_report_ends(operator, shop, report):
@@ -213,6 +239,14 @@ def upgrade_when_the_report_ends(operator, shop, report):
     return sale
 
 
+def name_the_invoice_method(server):
+    """This step follows the upgrade, because the old releases refuse to start with the setting."""
+    server.run_script("""
+        sed -i '1i shops.main.pay_later_methods = ["bacs"]' /etc/orderwright/orderwright.toml
+        systemctl restart orderwright.service
+    """)
+
+
 def ship_from_the_store(new):
     def pick_list():
         return [parcel for parcel in new.query("parcels list") if parcel["order_id"] in AT_THE_STORE]
@@ -223,7 +257,7 @@ def ship_from_the_store(new):
         new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines}")
 
 
-def finish_the_work(new, orders):
+def finish_the_work(new, orders, open_invoice):
     new.sql(PAYMENTS, "DELETE FROM delays")
     new.server.write(ERP_REPAIRED, "")
     new.run("settings unset paused --reason upgraded")
@@ -237,6 +271,8 @@ def finish_the_work(new, orders):
     new.run("orders release HELD")
     for order in ("INVOICE", "TRANSFER"):
         new.run(f"orders collect {order} --how elsewhere --amount 20.00")
+    new.await_event("Delivered", open_invoice)
+    new.run(f"orders collect {open_invoice} --how elsewhere --amount 24.90")
     new.run("orders parcel CASH 1 delivered")
     new.await_event("OrderEdited", "EDITED")
     new.await_idle()
@@ -247,14 +283,23 @@ def finish_the_work(new, orders):
     new.await_idle()
 
 
-def check_money(new):
+def check_money(new, sales):
     authorized = [(order, "authorize", 2000) for order in ON_CARD]
     settled = [(order, "void", 0) if order in CANCELLED else (order, "capture", 2000) for order in ON_CARD]
     surcharge = [("SURCHARGE", "authorize", 1000), ("SURCHARGE", "capture", 1000)]
     refunds = [("RETURN", "refund", 2000), ("REFUND", "refund", 500), ("REFUND-PENDING", "refund", 1000)]
     payments = new.sql(PAYMENTS, "SELECT token, operation, amount FROM ledger")
     assert Counter(payments) == Counter(authorized + settled + surcharge + refunds)
-    assert new.query("orders list --awaits-payment") == []
+    assert new.unpaid_orders() == set()
+    assert new.receipts() == Counter([*((order, "20.00") for order in UNPAID), *((sale, "24.90") for sale in sales)])
+    captured = sum(amount for _, operation, amount in payments if operation == "capture")
+    assert new.psql("SELECT sum(captured), sum(refunded) FROM daily_revenue") == [f"{captured}|3500"]
+
+
+def check_providers(new):
+    providers = [(row["service"], row["provider"]) for row in new.query("services list")]
+    assert providers == [("carrier", 0), ("payment", 0), ("warehouse:MAIN", 0)]
+    assert new.psql("SELECT stream FROM events WHERE type IN ('ProviderChangeDetected', 'ProviderAssigned')") == []
 
 
 def check_goods(new, shop, sales, shipped):
@@ -265,7 +310,7 @@ def check_goods(new, shop, sales, shipped):
     assert [row for row in levels if row["allocated"] or row["backordered"]] == []
     picks = new.sql(SIMULATOR_LEDGER, "SELECT fulfillment_id FROM picks")
     assert Counter(picks) == Counter((f"{order}+1",) for order in (*with_cups, "BACKORDER", "STAND-DOWN"))
-    await_that(lambda: {shop.state(sale) for sale in sales} == {"completed"}, within_s=90)
+    await_completed(shop, *sales)
     assert [[units for _, units in shop.reports(sale)] for sale in sales] == [[{"CUP": 2}]] * len(sales)
     await_that(lambda: shop.available("CUP") == cups, within_s=90)
 
@@ -286,46 +331,71 @@ def check_messages(new, shop, orders, shipped):
     )
     await_that(lambda: webhooks() >= expected, lambda: expected - webhooks(), within_s=180)
     assert webhooks() == expected
-    emails = Counter(new.sql(SIMULATOR_LEDGER, "SELECT order_id, template FROM mails"))
-    assert [email for email, count in emails.items() if count > 1] == []
-    assert {order for order, template in emails if template == "parcel_shipped"} >= set(ON_CARD) - set(CANCELLED)
     runs = [f"run {order}:step:erp:1" for order in (*LAST_STEP_FIRST, "CALLBACK", "UNDO", "DEAD", "RUNNING")]
     assert Counter(new.server.run_script(f"cat {STEP_CALLS}").splitlines()) == Counter([*runs, "undo UNDO:step:erp:1"])
 
 
-def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(tmp_path):
-    with installed_release(RELEASE_0_6_0, tmp_path) as server, sandboxed_shop(server) as shop:
+def check_emails(new):
+    """The connected shop emails its own customers."""
+    orders_by_template = {
+        "payment_requested": ["TRANSFER"],
+        "order_delayed": ["BACKORDER", "CANCEL"],
+        "order_cancelled": CANCELLED,
+        "parcel_shipped": {*ON_CARD, *UNPAID} - set(CANCELLED),
+        "return_approved": ["RETURN"],
+        "return_label": ["RETURN"],
+        "refunded": DELIVERED,
+    }
+    expected = Counter((order, template) for template, orders in orders_by_template.items() for order in orders)
+    assert Counter(new.sql(SIMULATOR_LEDGER, "SELECT order_id, template FROM mails")) == expected
+
+
+@pytest.mark.parametrize("release", [RELEASE_0_7_0, RELEASE_0_6_0])
+def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(release, tmp_path):
+    with installed_release(release, tmp_path) as server, sandboxed_shop(server) as shop:
         operator = PausingOperator(server)
         secret = start_old_release(operator, shop)
         leave_waiting_orders(operator)
-        leave_a_job_of_each_step(operator)
-        sales = [shop.checkout({"CUP": 2})]
+        cash_in_transit = leave_a_job_of_each_step(operator, shop)
+        card, cash, paid_invoice = (shop.checkout({"CUP": 2}, method=method) for method in ("stripe", "cod", "bacs"))
+        open_invoice = shop.checkout({"CUP": 2}, method="bacs", paid=False)
         shop.send_all_webhooks(SHOP_WEBHOOKS)
-        operator.await_job(sales[0], "risk")
+        for sale in (card, cash, paid_invoice):
+            operator.await_job(sale, "risk")
         jobs = operator.jobs()
         assert {step for _, step in jobs} == set(Step) - {Step.RECOVER}  # only a restore schedules that step
         assert "RUNNING" in operator.psql("SELECT order_id FROM step_runs WHERE state = 'running'")
         side_effects = operator.side_effects()
 
-        report = open_report(server, name="orderwright-report")
+        report = open_report(server, name="orderwright-report", query=BLOCKING_QUERY)
         assert "the services run as before" in upgrade(server, code=1)
         assert current_release(server) == OLD
         submit_through_outbox(server, document("BETWEEN"))
         operator.await_job("BETWEEN", "risk")
 
-        sales.append(upgrade_when_the_report_ends(operator, shop, report))
-        assert operator.jobs() >= jobs
+        late_sale = upgrade_when_the_report_ends(operator, shop, report)
+        new_jobs = Counter((order, "risk") for order in ("BETWEEN", "OUTBOX", late_sale))
+        for job in new_jobs:
+            operator.await_job(*job)
+        assert operator.jobs() == jobs + new_jobs  # a paused step would hide a new payment or email from the providers
         assert operator.side_effects() == side_effects
-        assert {order["order_id"] for order in operator.query("orders list --awaits-payment")} == set(UNPAID)
+        paid = (card, late_sale, cash_in_transit, paid_invoice)  # the old release assumed the last two payments
+        assert operator.receipts() == Counter((sale, "24.90") for sale in paid)
+        assert operator.unpaid_orders() == {*UNPAID, cash}
 
         shop.send_all_webhooks(SHOP_WEBHOOKS)  # the old release has already received some of them
         shop.start_receiver(secret)
+        name_the_invoice_method(server)
+        shop.set_status(open_invoice, "processing")
+        sales = [cash_in_transit, card, cash, paid_invoice, open_invoice, late_sale]
         orders = [*ON_CARD, *UNPAID, *sales]
         shipped = [order for order in orders if order not in CANCELLED]
-        finish_the_work(operator, orders)
-        check_money(operator)
+        finish_the_work(operator, orders, open_invoice)
+        check_money(operator, sales)
+        check_providers(operator)
         check_goods(operator, shop, sales, shipped)
         check_messages(operator, shop, orders, shipped)
         check_labels(operator, shipped)
         assert operator.query("attention list") == []
-        server.run_script("sudo -u postgres -g orderwright orderwright replay --verify")
+        server.run_script(f"{AS_OWNER} replay --verify")
+        check_emails(operator)
