@@ -96,12 +96,13 @@ def _check_change_to_cash(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     before = draft.last_read
     was_paid = not (draft.is_first_read() or before.is_unpaid or before.is_paid_on_delivery)
     if was_paid and draft.view.placed.total.amount:
+        may_have_left = order.collected or has_shipped(draft.view)
         if not order.collected and can_still_ship(draft.view):
             draft.conflict(description, once_per=_CHANGED_TO_CASH)
-        elif before.payment_method and has_shipped(draft.view):  # an older read, without a method, may have been cash
+        elif before.payment_method and may_have_left:  # an older read, without a method, may have been cash
             draft.conflict(
-                "the order shipped as paid and is now cash on delivery, but its parcels collect nothing; check that "
-                "the customer has paid before you refund anything, and bill them otherwise",
+                "the order was imported as paid and is now cash on delivery, but its parcels collect nothing; check "
+                "that the customer has paid before you refund anything, and bill them otherwise",
                 holds_goods=False,
             )
     return replace(order, collected=False) if draft.has_conflict(_CHANGED_TO_CASH, description) else order

@@ -213,6 +213,16 @@ def test_staff_are_told_once_if_a_paid_order_becomes_cash_on_delivery_after_ship
     assert len(shop.view(order).process.shop.conflicts) == 1
 
 
+@only_woocommerce
+def test_staff_are_told_if_a_paid_order_becomes_cash_on_delivery_and_completed_at_once(shop):
+    order = shop.order()
+    shop.fake.orders[int(order)]["payment_method"] = "cod"
+    shop.fake.set_status(order, "completed")
+    shop.settle()
+    conflicts = shop.view(order).process.shop.conflicts
+    assert sum("cash on delivery" in conflict.description for conflict in conflicts) == 1
+
+
 @pytest.mark.parametrize("platform", ["shopify"])
 @pytest.mark.parametrize("is_cash", [False, True])
 def test_a_partial_payment_never_counts_as_whole(connect_in_memory, is_cash):
