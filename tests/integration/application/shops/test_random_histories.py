@@ -80,6 +80,8 @@ BUGS = {
 def test_the_histories_catch_a_seeded_bug(connect_in_memory, platform, monkeypatch, target):
     bug, message = BUGS[target]
     monkeypatch.setattr(f"orderwright.{target}", bug)
+    if target.endswith("._is_collected"):  # otherwise, the connector ignores the false payment of a cash order
+        monkeypatch.setattr("orderwright.application.shops.api.OrderSnapshot.assumes_payment", lambda *_, **__: False)
     with pytest.raises(AssertionError, match=message):  # noqa: PT012 - the first history that fails ends the search
         for seed in range(1, 80):
             run(connect_in_memory, platform, seed)
