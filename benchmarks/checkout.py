@@ -3,7 +3,7 @@
 The deployment is that of `benchmarks.deployed`. For HTTP clients it also runs `orderwright web --serve api`, with its
 rate limit raised. Each client has one connection, sends one order per `POST /orders` and waits for each response.
 
-The default cases give the throughput table of docs/reference/benchmarks.md:
+The default cases are these:
 
 - `file`: the orders arrive through `orderwright submit`.
 - `1`, `8`, `64`: that many clients submit as fast as they can. One client sends a quarter of the orders.
