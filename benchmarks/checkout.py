@@ -271,11 +271,13 @@ def main() -> None:
     with fresh_database() as dsn:
         print(*describe(dsn), sep="\n")
     results: dict[str, list[Figures]] = defaultdict(list)
+    sequence = list(selected.items())
     for _ in range(options.rounds):
-        for name, case in selected.items():
+        for name, case in sequence:
             figures = measure(case, web_options)
             results[name].append(figures)
             print(f"{name:34}{_describe(case, figures)}", flush=True)
+        sequence.reverse()  # so that no case always runs first
     _print_summary(results)
 
 
