@@ -8,6 +8,7 @@ privileges, which an application should not have.
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Final
 
 import psycopg
@@ -15,7 +16,7 @@ from psycopg import sql
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors
-from orderwright.infrastructure.postgres.migrate import connect
+from orderwright.infrastructure.postgres.migrate import RELATIONS_QUERY, connect
 from orderwright.infrastructure.postgres.queries import load
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
@@ -155,21 +156,29 @@ def grant(dsn: str, names: Mapping[str, str], *, has_keys_role: bool = False) ->
 
 def existing_roles(dsn: str) -> dict[str, tuple[str, bool] | None]:
     """Return each role's kind and the `has_keys_role` that preserves its key access, or None for custom privileges."""
-    granted: defaultdict[str, set[tuple[str, str]]] = defaultdict(set)
     with translate_errors(), connect(dsn) as connection:
-        for role, relation, privilege in connection.execute(_GRANTED, [list(_IDENTIFYING_RELATIONS)]):
-            granted[role].add((relation, privilege))
-    # After an upgrade from a release without customer keys, no role has them yet, so the writer needs them.
-    are_keys_granted = any(("person_keys", "SELECT") in privileges for privileges in granted.values())
-    kinds = {
-        frozenset(_identifying_privileges(kind, has_keys_role=has_keys_role)): (
-            kind,
-            has_keys_role and are_keys_granted,
-        )
-        for kind in ROLES
-        for has_keys_role in (False, True)
-    }
-    return {role: kinds.get(frozenset(privileges)) for role, privileges in granted.items()}
+        return _existing_roles(connection)
+
+
+@contextmanager
+def granting_new_relations(connection: Connection) -> Iterator[None]:
+    """Give the existing writers and projectors their privileges on the tables and sequences that the block creates.
+
+    The new release can then process orders as soon as its migrations commit, even if `grant` fails or runs later. Other
+    privileges stay as they are.
+    """
+    roles = _existing_roles(connection)
+    before = _relations(connection)
+    yield
+    created = _relations(connection) - before
+    relations = {name: by_role for name, by_role in {**TABLES, **SEQUENCES}.items() if name in created}
+    schema = _schema(connection)
+    for name, match in roles.items():
+        kind, has_keys_role = match or ("custom", False)
+        if kind in {"writer", "projector"}:
+            role = sql.Identifier(name)
+            for statement in _relation_grants(schema, kind, role, relations, has_keys_role=has_keys_role):
+                connection.execute(statement)
 
 
 def revoke(dsn: str, roles: Sequence[str]) -> None:
@@ -210,6 +219,27 @@ def script(dsn: str, names: Mapping[str, str], *, has_keys_role: bool = False) -
         return "".join(f"{statement.as_string(connection)};\n" for statement in statements)
 
 
+def _relations(connection: Connection) -> set[str]:
+    return {name for (name,) in connection.execute(RELATIONS_QUERY, [[*TABLES, *SEQUENCES]])}
+
+
+def _existing_roles(connection: Connection) -> dict[str, tuple[str, bool] | None]:
+    granted: defaultdict[str, set[tuple[str, str]]] = defaultdict(set)
+    for role, relation, privilege in connection.execute(_GRANTED, [list(_IDENTIFYING_RELATIONS)]):
+        granted[role].add((relation, privilege))
+    # After an upgrade from a release without customer keys, no role has them yet, so the writer needs them.
+    are_keys_granted = any(("person_keys", "SELECT") in privileges for privileges in granted.values())
+    kinds = {
+        frozenset(_identifying_privileges(kind, has_keys_role=has_keys_role)): (
+            kind,
+            has_keys_role and are_keys_granted,
+        )
+        for kind in ROLES
+        for has_keys_role in (False, True)
+    }
+    return {role: kinds.get(frozenset(privileges)) for role, privileges in granted.items()}
+
+
 def _tables(connection: Connection) -> Mapping[str, tuple[str, str]]:
     """Return `TABLES` and the tables of custom projections."""
     if connection.execute("SELECT to_regclass('projection_versions')").fetchone() == (None,):
@@ -239,7 +269,8 @@ def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
 
 def _statements(connection: Connection, names: Mapping[str, str], *, has_keys_role: bool) -> Iterator[sql.Composed]:
     """Yield the REVOKE and GRANT statements. All are idempotent."""
-    schema, tables = _schema(connection), _tables(connection)
+    schema = _schema(connection)
+    relations = {**_tables(connection), **SEQUENCES}
     yield sql.SQL("REVOKE CREATE ON SCHEMA {} FROM PUBLIC").format(sql.Identifier(schema))
     for kind, name in names.items():
         role = sql.Identifier(name)
@@ -250,17 +281,21 @@ def _statements(connection: Connection, names: Mapping[str, str], *, has_keys_ro
             yield from _queue_grants(connection, name)
         else:
             yield sql.SQL("GRANT USAGE ON SCHEMA {} TO {}").format(sql.Identifier(schema), role)
-            yield from _table_grants(schema, kind, role, tables, has_keys_role=has_keys_role or "keys" in names)
+            yield from _relation_grants(schema, kind, role, relations, has_keys_role=has_keys_role or "keys" in names)
+            yield from _function_grants(schema, kind, role)
 
 
-def _table_grants(
-    schema: str, kind: str, role: sql.Identifier, tables: Mapping[str, tuple[str, str]], *, has_keys_role: bool
+def _relation_grants(
+    schema: str, kind: str, role: sql.Identifier, relations: Mapping[str, tuple[str, str]], *, has_keys_role: bool
 ) -> Iterator[sql.Composed]:
-    for object_type, objects in (("TABLE", tables), ("SEQUENCE", SEQUENCES)):
-        for name, by_role in objects.items():
-            if privileges := _privileges_for(kind, name, by_role, has_keys_role=has_keys_role):
-                target = sql.Identifier(schema, name)
-                yield sql.SQL("GRANT {} ON {} {} TO {}").format(sql.SQL(privileges), sql.SQL(object_type), target, role)
+    for name, by_role in relations.items():
+        if privileges := _privileges_for(kind, name, by_role, has_keys_role=has_keys_role):
+            object_type = sql.SQL("SEQUENCE" if name in SEQUENCES else "TABLE")
+            target = sql.Identifier(schema, name)
+            yield sql.SQL("GRANT {} ON {} {} TO {}").format(sql.SQL(privileges), object_type, target, role)
+
+
+def _function_grants(schema: str, kind: str, role: sql.Identifier) -> Iterator[sql.Composed]:
     for function, kinds in _FUNCTIONS.items():
         if kind in kinds:
             signature = sql.SQL("{}.{}").format(sql.Identifier(schema), sql.SQL(function))

@@ -23,7 +23,7 @@ import re
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from importlib.resources.abc import Traversable
@@ -53,6 +53,7 @@ log = get_logger()
 
 Connection = psycopg.Connection[Any]
 Progress = Callable[[str], None]
+BatchContext = Callable[[Connection], AbstractContextManager[object]]
 
 LOCK_TIMEOUT = "300ms"
 STATEMENT_TIMEOUT = "1h"
@@ -220,12 +221,13 @@ def up(
     folder: Traversable | None = None,
     lock_wait_s: float = 60.0,
     retry_for_s: float = 60.0,
+    around_batch: BatchContext = nullcontext,
 ) -> list[str]:
     """Apply the pending migrations and return their names.
 
     A session advisory lock on a direct connection covers the whole run. Applied migrations are read under that lock, so
     a second runner finds nothing to do. If other sessions block a migration for `retry_for_s`, `MigrationsBusy` names
-    them.
+    them. The context `around_batch` encloses the files of each transaction, so its statements commit with them.
 
     The runner fails if an applied file was edited, if the database is newer than the code, or if a pending file is
     numbered below an applied one. It reinstalls PGMQ if that is missing, since wiping the broker loses no orders. Row 0
@@ -242,7 +244,7 @@ def up(
         for name in done:
             on_progress(name)
         for batch in _batches([migration for migration in migrations if migration.version in pending]):
-            _apply_with_retries(connection, batch, dsn=dsn, retry_for_s=retry_for_s)
+            _apply_with_retries(connection, batch, dsn=dsn, retry_for_s=retry_for_s, around=around_batch)
             for migration in batch:
                 on_progress(migration.name)
                 done.append(migration.name)
@@ -466,7 +468,9 @@ def _batches(migrations: list[Migration]) -> Iterator[list[Migration]]:
             yield from ([migration] for migration in group)
 
 
-def _apply_with_retries(connection: Connection, batch: list[Migration], *, dsn: str, retry_for_s: float) -> None:
+def _apply_with_retries(
+    connection: Connection, batch: list[Migration], *, dsn: str, retry_for_s: float, around: BatchContext
+) -> None:
     deadline = time.monotonic() + retry_for_s
     monitor = LockMonitor(lambda: connect(dsn))
     blocked = None
@@ -474,7 +478,9 @@ def _apply_with_retries(connection: Connection, batch: list[Migration], *, dsn: 
         while True:
             try:
                 if batch[0].in_transaction:
-                    _apply_together(connection, batch, locks=monitor.lock_statements() if blocked else [])
+                    _apply_together(
+                        connection, batch, locks=monitor.lock_statements() if blocked else [], around=around
+                    )
                 else:
                     _apply_without_transaction(connection, batch[0], lock_wait_s=retry_for_s)
             except _Blocked as error:
@@ -494,7 +500,9 @@ def _apply_with_retries(connection: Connection, batch: list[Migration], *, dsn: 
                 return
 
 
-def _apply_together(connection: Connection, batch: list[Migration], *, locks: list[sql.Composed]) -> None:
+def _apply_together(
+    connection: Connection, batch: list[Migration], *, locks: list[sql.Composed], around: BatchContext
+) -> None:
     reach("before_migration")
     with _translate_errors(batch[-1]), connection.transaction():
         connection.execute(sql.SQL("SET LOCAL lock_timeout = {}").format(LOCK_TIMEOUT))
@@ -502,9 +510,10 @@ def _apply_together(connection: Connection, batch: list[Migration], *, locks: li
             # Another session may have dropped the table since the last attempt.
             with suppress(psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName), connection.transaction():
                 connection.execute(statement)
-        for migration in batch:
-            with _translate_errors(migration):
-                _apply(connection, migration)
+        with around(connection):
+            for migration in batch:
+                with _translate_errors(migration):
+                    _apply(connection, migration)
         reach("before_migration_commit")
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program
-from tests.system.upgrade.releases import FIRST_RELEASE, RELEASE_0_5_0, checkout_release
+from tests.system.upgrade.releases import FIRST_RELEASE, RELEASE_0_5_0, RELEASE_0_7_0, checkout_release
 
 KINDS = ("writer", "projector", "reader", "broker")
 PRIVILEGES = """SELECT grantee::regrole::text, relname, privilege_type FROM pg_class, aclexplode(relacl)
@@ -46,6 +46,26 @@ def test_the_roles_of_an_earlier_release_get_the_same_grants(empty_database, rol
     grant_by_name(new)
     assert set(execute(empty_database, PRIVILEGES)) == granted
     assert new.call("migrate", "grants", "--existing", f"--reader={roles['custom']}").code == 2
+
+
+def test_the_migrations_grant_their_new_tables_to_the_writer_and_the_projector_only(empty_database, roles, tmp_path):
+    environment = {"DATABASE_URL": empty_database}
+    old = checkout_release(RELEASE_0_7_0, tmp_path / "old", environment)
+    assert old.call("migrate", "up").code == 0
+    assert old.call("migrate", "grants", *(f"--{kind}={roles[kind]}" for kind in (*KINDS, "keys"))).code == 0
+    execute(empty_database, f"GRANT SELECT ON events TO {roles['custom']}")
+    execute(empty_database, f"REVOKE DELETE ON bundles FROM {roles['writer']}")
+    before = set(execute(empty_database, PRIVILEGES))
+
+    new = Program(tmp_path, environment)
+    assert new.call("migrate", "up", "--no-refill").code == 0
+    migrated = set(execute(empty_database, PRIVILEGES))
+    assert migrated >= before
+    assert {role for role, *_ in migrated - before} == {roles["writer"], roles["projector"]}
+
+    assert new.call("migrate", "grants", "--existing").code == 0
+    changed = set(execute(empty_database, PRIVILEGES)) ^ migrated
+    assert {row for row in changed if row[0] != roles["reader"]} == {(roles["writer"], "bundles", "DELETE")}
 
 
 @pytest.mark.parametrize("has_key_access", [True, False])
