@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from typing import Any, NamedTuple, get_args
 
 from orderwright.application.concurrency.batches import batches
@@ -89,7 +90,8 @@ def _rows_by_position(
     for row in gateway_rows(payment_events, rows, period):
         rows[row.position].append(_gateway_row(row))
     bank_details = {each.meta.command_id: each.event for each in history if isinstance(each.event, BankDetailsRecorded)}
-    for recorded, view, entry in entries(order_id, history, _original(store, history)):
+    original = _original(store, history)
+    for recorded, view, entry in entries(order_id, history, original=original, cash_of=partial(_cash_of, store)):
         if recorded.position in rows:
             movement = _outside_row(entry, recorded, view, period)
             details = bank_details.get(_payment_of(recorded, history).meta.command_id)
@@ -120,10 +122,19 @@ def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderVie
             original = view_of(order_id, earlier)
             if recorded.event.order_id != order_id:
                 first = _original(store, store.read_orders([recorded.event.order_id]))
-                if first and first.process.shop.is_paid_later() != original.process.shop.is_paid_later():
+                if first and first.process.shop.reports_payment() != original.process.shop.reports_payment():
                     return first
             return original
     return None
+
+
+def _cash_of(store: HistoryStore, replacement_id: str) -> int:
+    """Return the cash that the report lists on this replacement once it has collected it."""
+    history = store.read_orders([replacement_id])
+    original = _original(store, history)
+    if original is None or original.process.shop.reports_payment():
+        return 0
+    return next(each.event.to_collect for each in history if isinstance(each.event, ReplacementLinked))
 
 
 def _gateway_row(row: PaymentRow) -> MovementRow:

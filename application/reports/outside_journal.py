@@ -9,7 +9,8 @@ original order if a connected shop reported that order's payments when staff res
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from itertools import groupby
 from typing import NamedTuple
 
@@ -30,9 +31,8 @@ from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.core.events import ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
-from orderwright.domain.process.payments.cash_on_delivery import due_for_replacement
 from orderwright.domain.process.payments.money_owed import owed_by_choice
-from orderwright.domain.returns import ClaimOpened, ReturnReceived, ReturnSettled
+from orderwright.domain.returns import ClaimOpened, ReturnReceived
 
 UNSPECIFIED = "unspecified"
 """The means of payment if no event names it, as for store credit."""
@@ -61,22 +61,21 @@ class Entry(NamedTuple):
 
 
 def entries(
-    order_id: str, history: Sequence[RecordedEvent], original: OrderView | None = None
+    order_id: str, history: Sequence[RecordedEvent], *, original: OrderView | None, cash_of: Callable[[str], int]
 ) -> Iterator[tuple[RecordedEvent, OrderView, Entry]]:
     """Yield the entries of a sorted history, each with its event and the order as it was then.
 
     For a replacement, `original` is the order that the customer pays for, as it was when staff replaced the goods.
+    `cash_of` takes the ID of one of the order's replacements, and returns the cash that belongs in its own journal.
     """
     if not any(_involves_outside_money(recorded.event) for recorded in history):
         return
     view = OrderView(order_id=order_id)
-    journal = _Journal(original)
+    journal = _Journal(original, cash_of)
     for _, commit in groupby(history, key=lambda recorded: recorded.meta.command_id):
         cause = None
         for recorded in commit:
             view = extend(view, recorded.stream, [recorded.event])
-            if isinstance(recorded.event, ReturnSettled) and recorded.event.replacement_id:
-                journal.add_replacement(view, recorded.event)
             if isinstance(recorded.event, OUTSIDE_EVENTS):
                 cause = recorded
         if cause:
@@ -95,13 +94,12 @@ def _involves_outside_money(event: object) -> bool:
 class _Journal:
     """The totals of one order's entries so far. The counters are by index in `settled`, which only grows."""
 
-    def __init__(self, original: OrderView | None) -> None:
+    def __init__(self, original: OrderView | None, cash_of: Callable[[str], int]) -> None:
         self._original = original
+        self._cash_of = cache(cash_of)
         self._received = Counter[int]()
         self._returned = Counter[int]()
         self._by_payment: dict[int, Counter[int]] = {}  # how each recorded payment was divided, by its number
-        self._by_replacement: dict[str, int] = {}  # the cash that each replacement's own journal is to list
-        self._was_paid_later = False
         self._known_parts = 0
         self._arrived = 0
         self._outside_returned = 0
@@ -109,14 +107,9 @@ class _Journal:
         self._all_received = 0
         self._all_returned = 0
 
-    def add_replacement(self, view: OrderView, settled: ReturnSettled) -> None:
-        is_reported = payer.outside_payments(view).is_reported
-        self._by_replacement[settled.replacement_id] = 0 if is_reported else due_for_replacement(view, settled.number)
-
     def add(self, view: OrderView, cause: object) -> Iterator[Entry]:
         """Yield the entries for the change of the accounts since the last call."""
         outside = outside_account(view)
-        self._was_paid_later |= view.process.shop.is_paid_later()
         if self._original:
             arrived = _collected_by_replacement(view, self._original)
             cash_parts = payer.promised_first(self._original.placed)[:1]
@@ -144,14 +137,15 @@ class _Journal:
         yield from (Entry(means, returned=amount) for means, amount in returned.items() if amount)
 
     def _left_to_replacements(self, view: OrderView) -> int:
-        """Return the received cash to omit here. A shop's order can start or cease to be paid later after a reshipment."""
-        if not self._was_paid_later:
+        """Return the received cash to omit here. A shop can start or cease to show the payment after a reshipment."""
+        is_shown_by_shop = view.process.shop.reports_payment() or payer.may_have_paid_in_shop(view)
+        if not (is_shown_by_shop or view.process.shop.is_paid_later()):
             return _passed_on(view)
+        taken_over = sum(map(self._cash_of, view.returns.replacement_ids()))
         unpaid = view.process.unpaid_replacements  # this includes the replacements of replacements
-        failed = sum(cash for order_id, cash in unpaid.items() if self._by_replacement.get(order_id) != 0)
-        listed = max(0, sum(self._by_replacement.values()) - failed)
-        payments = payer.outside_payments(view)
-        return min(listed, payments.received if payments.is_reported else _passed_on(view))
+        failed = sum(cash for order_id, cash in unpaid.items() if self._cash_of(order_id))
+        counted = payer.outside_payments(view).received if is_shown_by_shop else _passed_on(view)
+        return max(0, min(taken_over - failed, counted))
 
     def _receive(self, view: OrderView, amount: int) -> Counter[int]:
         """Divide a receipt, or its reversal, among the parts. Promised parts are paid last and reversed first."""

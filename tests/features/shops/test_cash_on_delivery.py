@@ -1,10 +1,15 @@
 """Test that the amount to collect follows the connected shop."""
 
+import json
+
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.reports.sales import sales_rows
+from orderwright.application.submission import parse_order
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
+from orderwright.imports import from_woocommerce
 from tests.kit.reports import ALL_DAYS, movements
 from tests.kit.shop.connected import STAFF
 
@@ -183,6 +188,46 @@ def test_reshipped_cash_counts_on_the_original_order_if_its_amount_was_in_doubt(
     shop.memory.do(c.RecordDelivery(replacement, parcel=1, outcome="delivered"))
     shop.fake.pay(order)
     assert net_and_debts(shop) == (2480, [])
+
+
+def ship_with_outcome(shop, order_id, outcome):
+    shop.work()
+    shop.memory.do(c.ShipParcel(order_id, tracking=f"1Z{order_id}"))
+    shop.memory.do(c.RecordDelivery(order_id, parcel=1, outcome=outcome))
+
+
+def reship(shop, order_id):
+    return shop.memory.do(c.ResolveParcel(order_id, resolution="replace")).effect.replacement_id
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.parametrize("source", ["connector", "export"])
+@pytest.mark.parametrize(
+    "steps", ["delivered pay", "pay delivered", "pay lost close", "lost close pay", "pay lost reship delivered"]
+)
+def test_the_reshipped_cash_of_an_imported_order_counts_once_if_the_shop_shows_it(connect_in_memory, source, steps):
+    shop = connect_in_memory(start=False, settings=STAFF, include_unpaid=True)
+    order = shop.fake.checkout({"CUP": 2}, method="cod")
+    document = from_woocommerce(json.dumps(shop.fake.orders[int(order)]), include_unpaid=True).order
+    shop.memory.intake.accept([parse_order(json.dumps(document).encode())])
+    ship_with_outcome(shop, order, "returned")
+    replacement = reship(shop, order)
+    for step in steps.split():
+        earlier = movements(shop.memory.store, "position net")
+        if step == "pay" and source == "connector":
+            shop.fake.pay_by_card(order)
+            shop.sync(since=shop.start)
+            assert shop.view(order).process.shop.reports_payment()
+        elif step == "pay":
+            shop.memory.do(FlagShopChange(order, change="edited", revision="paid"))
+        elif step == "close":
+            shop.memory.do(c.ResolveParcel(replacement, resolution="none"))
+        elif step == "reship":
+            replacement = reship(shop, replacement)
+        else:
+            ship_with_outcome(shop, replacement, step)
+        assert movements(shop.memory.store, "position net")[: len(earlier)] == earlier
+    assert sum(net for (net,) in movements(shop.memory.store, "net")) == 2480
 
 
 def net_and_debts(shop):

@@ -4,6 +4,9 @@ import csv
 import json
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+
+import pytest
 
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
@@ -37,13 +40,14 @@ def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database,
         assert receipts(old) == assumed
         mails = simulator.rows("SELECT * FROM mails")
 
+        late_invoice = shop.checkout({"CUP": 2}, method="bacs")  # the shop sells while Orderwright is stopped
         new.run("migrate up")
         with new.program.running("worker"), new.program.running("projector"):
             for order in shop.orders:
                 shop.set_status(str(order), shop.orders[order]["status"])
             ship(new)
             assert simulator.rows("SELECT * FROM mails") == mails
-            ship(new, paid_invoice, open_invoice, open_cash)
+            ship(new, paid_invoice, open_invoice, open_cash, late_invoice)
             assert {order["status"] for order in shop.orders.values()} == {"completed"}
             assert receipts(new) == assumed
             for order in (open_invoice, open_cash):
@@ -54,7 +58,24 @@ def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database,
         new.run("replay --verify")
 
 
-def test_cash_that_was_reshipped_before_the_upgrade_counts_once(empty_database, simulator, tmp_path):
+def deliver_both_parcels(installation, order):
+    installation.run(f"orders parcel {order}-R1 1 delivered")
+    installation.run(f"orders parcel {order} 2 delivered")
+    assert [net for *_, net in receipts(installation)] == ["14.90", "10.00"]
+
+
+def reship_both_parcels_and_lose_the_first_again(installation, order):
+    installation.run(f"parcels reship {order} --parcel 2 --problem returned")
+    installation.run(f"parcels reship {order}-R1 --problem lost")
+    installation.await_workers()
+    ship(installation, f"{order}-R2", f"{order}-R1-R1")
+    installation.run(f"orders parcel {order}-R2 1 delivered")
+    installation.run(f"parcels refund {order}-R1-R1 --problem lost")
+    assert sum(Decimal(net) for *_, net in receipts(installation)) == 10
+
+
+@pytest.mark.parametrize("finish", [deliver_both_parcels, reship_both_parcels_and_lose_the_first_again])
+def test_cash_that_was_reshipped_before_the_upgrade_counts_once(empty_database, simulator, tmp_path, finish):
     with closing(FakeWooCommerce(live=True)) as shop:
         environment = {
             "DATABASE_URL": empty_database,
@@ -84,9 +105,7 @@ def test_cash_that_was_reshipped_before_the_upgrade_counts_once(empty_database, 
             assert receipts(new) == []
             new.run(f"parcels shipped {order} --parcel 2 --tracking 1Z2")
             ship(new, replacement)
-            new.run(f"orders parcel {replacement} 1 delivered")
-            new.run(f"orders parcel {order} 2 delivered")
-            assert [net for *_, net in receipts(new)] == ["14.90", "10.00"]
+            finish(new, order)
 
 
 def ship(installation, *orders):
