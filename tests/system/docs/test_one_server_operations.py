@@ -74,6 +74,7 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         [diagnose] = RUNBOOK.shell_blocks_under("Incidents on a single server")
         shell(diagnose.splitlines()[0])  # the other lines need a running systemd
         run_section(sandbox, "Backups", version, RUNBOOK)
+        shell(f"rm -r /var/backups/postgresql/old-*; systemctl start orderwright-trial-restore@{version}-main")
         submit(sandbox, range(2, 4))
         await_closed_orders(sandbox, 4)
         await_that(lambda: is_streamed(sandbox), within_s=30)
