@@ -240,7 +240,7 @@ def upgrade_when_the_report_ends(operator, shop, report):
 
 
 def name_the_invoice_method(server):
-    """This step follows the upgrade, because the old releases refuse to start with the setting."""
+    """The script has started the services, so they need a restart. No invoice has changed in the meantime."""
     server.run_script("""
         sed -i '1i shops.main.pay_later_methods = ["bacs"]' /etc/orderwright/orderwright.toml
         systemctl restart orderwright.service
