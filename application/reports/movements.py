@@ -3,23 +3,22 @@
 from collections.abc import Iterator, Sequence
 from datetime import date
 from decimal import Decimal
-from functools import partial
 from typing import Any, NamedTuple, get_args
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.order_views import read_histories, view_of
+from orderwright.application.order_views import read_histories
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
-from orderwright.application.reports.outside_journal import OUTSIDE_EVENTS, Entry, entries
+from orderwright.application.reports.outside_journal import OUTSIDE_EVENTS, Entry
 from orderwright.application.reports.payments import PaymentRow, gateway_rows
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.reshipped_cash import related_entries
 from orderwright.application.reports.sales import ORDERS_PER_READ
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.payment import AuthorizationStarted, CaptureStarted, PaymentEvent
 from orderwright.domain.process import AwaitedPaymentReceived, BankDetailsRecorded, OrderView, RecordedPaymentReversed
-from orderwright.domain.returns import ReplacementLinked
 from orderwright.domain.streams import payment_stream, require_order_id
 from orderwright.domain.values import major_units
 
@@ -90,8 +89,7 @@ def _rows_by_position(
     for row in gateway_rows(payment_events, rows, period):
         rows[row.position].append(_gateway_row(row))
     bank_details = {each.meta.command_id: each.event for each in history if isinstance(each.event, BankDetailsRecorded)}
-    original = _original(store, history)
-    for recorded, view, entry in entries(order_id, history, original=original, cash_of=partial(_cash_of, store)):
+    for recorded, view, entry in related_entries(store, order_id, history):
         if recorded.position in rows:
             movement = _outside_row(entry, recorded, view, period)
             details = bank_details.get(_payment_of(recorded, history).meta.command_id)
@@ -108,33 +106,6 @@ def _payment_of(recorded: RecordedEvent, history: Sequence[RecordedEvent]) -> Re
         return recorded
     payments = [each for each in history if isinstance(each.event, AwaitedPaymentReceived)]
     return payments[recorded.event.number - 1]
-
-
-def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderView | None:
-    """Return the order whose cash this replacement collects, as it was before the replacement.
-
-    If a shop's order has changed its payment rules, a repeated replacement keeps those of the first one.
-    """
-    for recorded in history:
-        if isinstance(recorded.event, ReplacementLinked) and recorded.event.to_collect:
-            order_id = recorded.event.paid_order_id
-            earlier = [each for each in store.read_orders([order_id]) if each.position < recorded.position]
-            original = view_of(order_id, earlier)
-            if recorded.event.order_id != order_id:
-                first = _original(store, store.read_orders([recorded.event.order_id]))
-                if first and first.process.shop.reports_payment() != original.process.shop.reports_payment():
-                    return first
-            return original
-    return None
-
-
-def _cash_of(store: HistoryStore, replacement_id: str) -> int:
-    """Return the cash that the report lists on this replacement once it has collected it."""
-    history = store.read_orders([replacement_id])
-    original = _original(store, history)
-    if original is None or original.process.shop.reports_payment():
-        return 0
-    return next(each.event.to_collect for each in history if isinstance(each.event, ReplacementLinked))
 
 
 def _gateway_row(row: PaymentRow) -> MovementRow:

@@ -6,11 +6,13 @@ events, so it never changes. A correction is a new entry with a negative amount.
 The entries add up to the order's balance, with one exception. The balance counts the cash of a reshipped parcel on the
 original order at once. The journal lists it on the replacement, when that collects it. It stays on the
 original order if a connected shop reported that order's payments when staff reshipped, whatever the shop does later.
+If the shop shows the payment before the replacement collects it, the original order lists it at once. The replacement's
+receipt then reverses that entry, so the money counts once and keeps its period.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from functools import cache
+from collections.abc import Iterator, Sequence
+from heapq import merge
 from itertools import groupby
 from typing import NamedTuple
 
@@ -31,6 +33,7 @@ from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.core.events import ShopChangeDetected
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
+from orderwright.domain.process.payments.cash_on_delivery import cash_for_replacement
 from orderwright.domain.process.payments.money_owed import owed_by_choice
 from orderwright.domain.returns import ClaimOpened, ReturnReceived
 
@@ -60,18 +63,39 @@ class Entry(NamedTuple):
     returned: int = 0
 
 
+class Replacement(NamedTuple):
+    """A replacement whose own journal lists the cash that it took over. Each receipt is an event with its amount."""
+
+    order_id: str
+    to_collect: int
+    receipts: Sequence[tuple[RecordedEvent, int]]
+
+
 def entries(
-    order_id: str, history: Sequence[RecordedEvent], *, original: OrderView | None, cash_of: Callable[[str], int]
+    order_id: str,
+    history: Sequence[RecordedEvent],
+    *,
+    original: OrderView | None = None,
+    replacements: Sequence[Replacement] = (),
 ) -> Iterator[tuple[RecordedEvent, OrderView, Entry]]:
     """Yield the entries of a sorted history, each with its event and the order as it was then.
 
-    For a replacement, `original` is the order that the customer pays for, as it was when staff replaced the goods.
-    `cash_of` takes the ID of one of the order's replacements, and returns the cash that belongs in its own journal.
+    For a replacement, `original` is the order that the customer pays for, as it was when staff replaced the goods. For
+    that order, an entry's event can also be a receipt of one of its `replacements`.
     """
     if not any(_involves_outside_money(recorded.event) for recorded in history):
         return
     view = OrderView(order_id=order_id)
-    journal = _Journal(original, cash_of)
+    journal = _Journal(original, replacements)
+    receipts = ([(cause, None) for cause, _ in each.receipts] for each in replacements)
+    for cause, changed in merge(_commits(view, history), *receipts, key=lambda pair: pair[0].position):
+        view = changed or view
+        for entry in journal.add(view, cause.event if changed else None, cause.position):
+            yield cause, view, entry
+
+
+def _commits(view: OrderView, history: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, OrderView]]:
+    """Yield each commit's last event that can cause an entry, with the order after that commit."""
     for _, commit in groupby(history, key=lambda recorded: recorded.meta.command_id):
         cause = None
         for recorded in commit:
@@ -79,8 +103,7 @@ def entries(
             if isinstance(recorded.event, OUTSIDE_EVENTS):
                 cause = recorded
         if cause:
-            for entry in journal.add(view, cause.event):
-                yield cause, view, entry
+            yield cause, view
 
 
 def _involves_outside_money(event: object) -> bool:
@@ -94,9 +117,9 @@ def _involves_outside_money(event: object) -> bool:
 class _Journal:
     """The totals of one order's entries so far. The counters are by index in `settled`, which only grows."""
 
-    def __init__(self, original: OrderView | None, cash_of: Callable[[str], int]) -> None:
+    def __init__(self, original: OrderView | None, replacements: Sequence[Replacement]) -> None:
         self._original = original
-        self._cash_of = cache(cash_of)
+        self._replacements = replacements
         self._received = Counter[int]()
         self._returned = Counter[int]()
         self._by_payment: dict[int, Counter[int]] = {}  # how each recorded payment was divided, by its number
@@ -107,15 +130,16 @@ class _Journal:
         self._all_received = 0
         self._all_returned = 0
 
-    def add(self, view: OrderView, cause: object) -> Iterator[Entry]:
+    def add(self, view: OrderView, cause: object, position: int) -> Iterator[Entry]:
         """Yield the entries for the change of the accounts since the last call."""
         outside = outside_account(view)
+        passed_on = self._left_to_replacements(view, position)
         if self._original:
             arrived = _collected_by_replacement(view, self._original)
             cash_parts = payer.promised_first(self._original.placed)[:1]
             received = Counter({_name(self._original, part): arrived - self._arrived for part in cash_parts})
         else:
-            arrived = outside.received - self._left_to_replacements(view)
+            arrived = outside.received - passed_on
             if isinstance(cause, RecordedPaymentReversed) and self._arrived - arrived == cause.amount.amount:
                 shares = Counter({index: -share for index, share in self._by_payment[cause.number].items()})
                 self._received.update(shares)
@@ -124,7 +148,7 @@ class _Journal:
             self._by_payment.setdefault(len(view.process.receipts), shares)
             received = _by_name(view, shares)
         self._arrived = arrived
-        returned = _by_name(view, self._repay(view, outside.returned - self._outside_returned))
+        returned = _by_name(view, self._repay(view, outside.returned - self._outside_returned, passed_on))
         self._outside_returned = outside.returned
 
         all_received = arrived + view.payment.collected_elsewhere
@@ -136,16 +160,22 @@ class _Journal:
         yield from (Entry(means, received=amount) for means, amount in received.items() if amount)
         yield from (Entry(means, returned=amount) for means, amount in returned.items() if amount)
 
-    def _left_to_replacements(self, view: OrderView) -> int:
+    def _left_to_replacements(self, view: OrderView, position: int) -> int:
         """Return the received cash to omit here. A shop can start or cease to show the payment after a reshipment."""
-        is_shown_by_shop = view.process.shop.reports_payment() or payer.may_have_paid_in_shop(view)
-        if not (is_shown_by_shop or view.process.shop.is_paid_later()):
-            return _passed_on(view)
-        taken_over = sum(map(self._cash_of, view.returns.replacement_ids()))
-        unpaid = view.process.unpaid_replacements  # this includes the replacements of replacements
-        failed = sum(cash for order_id, cash in unpaid.items() if self._cash_of(order_id))
-        counted = payer.outside_payments(view).received if is_shown_by_shop else _passed_on(view)
-        return max(0, min(taken_over - failed, counted))
+        to_collect = {each.order_id: each.to_collect for each in self._replacements}
+        taken_over = sum(
+            to_collect[settled.replacement_id]
+            for settled in view.returns.settlements()
+            if settled.replacement_id in to_collect and cash_for_replacement(view, settled)  # 0 if the parcel was found
+        )
+        if taken_over and (view.process.shop.reports_payment() or payer.may_have_paid_in_shop(view)):
+            receipts = [receipt for each in self._replacements for receipt in each.receipts]
+            collected = sum(amount for cause, amount in receipts if cause.position <= position)
+            return min(taken_over, collected, payer.outside_payments(view).received)
+        if view.process.shop.is_paid_later():
+            failed = sum(cash for order_id, cash in view.process.unpaid_replacements.items() if order_id in to_collect)
+            return min(max(0, taken_over - failed), _passed_on(view))
+        return _passed_on(view)
 
     def _receive(self, view: OrderView, amount: int) -> Counter[int]:
         """Divide a receipt, or its reversal, among the parts. Promised parts are paid last and reversed first."""
@@ -168,13 +198,13 @@ class _Journal:
         self._received.update(shares)
         return shares
 
-    def _repay(self, view: OrderView, amount: int) -> Counter[int]:
+    def _repay(self, view: OrderView, amount: int, passed_on: int) -> Counter[int]:
         """Return the parts that a repayment went back to. Staff do not record that, so omit what is in doubt."""
         by_choice = owed_by_choice(view)
         amount -= max(0, self._owed_by_choice - by_choice)
         self._owed_by_choice = by_choice
         received = self._received.copy()
-        if passed_on := self._left_to_replacements(view):
+        if passed_on:
             received[view.placed.settled.index(payer.promised_first(view.placed)[0])] += passed_on
         held = received - self._returned
         shares = Counter[int]()

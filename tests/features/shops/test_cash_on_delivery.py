@@ -1,6 +1,7 @@
 """Test that the amount to collect follows the connected shop."""
 
 import json
+from collections import Counter
 
 import pytest
 
@@ -203,15 +204,28 @@ def reship(shop, order_id):
 @pytest.mark.parametrize("platform", ["woocommerce"])
 @pytest.mark.parametrize("source", ["connector", "export"])
 @pytest.mark.parametrize(
-    "steps", ["delivered pay", "pay delivered", "pay lost close", "lost close pay", "pay lost reship delivered"]
+    "steps",
+    [
+        "delivered pay",
+        "pay delivered",
+        "pay lost close",
+        "lost close pay",
+        "pay lost reship delivered",
+        "lost reship delivered pay",
+        "pay cancel",
+        "cancel pay",
+        "found cancel pay",
+        "delivered found pay",
+    ],
 )
 def test_the_reshipped_cash_of_an_imported_order_counts_once_if_the_shop_shows_it(connect_in_memory, source, steps):
     shop = connect_in_memory(start=False, settings=STAFF, include_unpaid=True)
     order = shop.fake.checkout({"CUP": 2}, method="cod")
     document = from_woocommerce(json.dumps(shop.fake.orders[int(order)]), include_unpaid=True).order
     shop.memory.intake.accept([parse_order(json.dumps(document).encode())])
-    ship_with_outcome(shop, order, "returned")
+    ship_with_outcome(shop, order, "lost")
     replacement = reship(shop, order)
+    done = Counter()
     for step in steps.split():
         earlier = movements(shop.memory.store, "position net")
         if step == "pay" and source == "connector":
@@ -224,10 +238,16 @@ def test_the_reshipped_cash_of_an_imported_order_counts_once_if_the_shop_shows_i
             shop.memory.do(c.ResolveParcel(replacement, resolution="none"))
         elif step == "reship":
             replacement = reship(shop, replacement)
+        elif step == "cancel":
+            shop.memory.do(c.CancelOrder(replacement))
+        elif step == "found":
+            shop.memory.do(c.RecordDelivery(order, parcel=1, outcome="delivered", correct=True))
         else:
             ship_with_outcome(shop, replacement, step)
         assert movements(shop.memory.store, "position net")[: len(earlier)] == earlier
-    assert sum(net for (net,) in movements(shop.memory.store, "net")) == 2480
+        done[step] += 1
+        payments = max(done["pay"], done["delivered"] + done["found"])
+        assert sum(net for (net,) in movements(shop.memory.store, "net")) == payments * 2480
 
 
 def net_and_debts(shop):
