@@ -64,14 +64,22 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether the whole payment is recorded here. Report a conflict if the shop's payment may be a second one."""
     account = outside_account(draft.view)
-    if account.received and order.has_transaction:
+    if any(payer.outside_payments(replacement).on_delivery for replacement in draft.context.linked.values()):
+        draft.conflict(
+            "the shop shows a payment, but a replacement is still to collect the cash on delivery; unless that payment "
+            "is this cash, tell the packer or the carrier to collect nothing",
+            once_per=PAID_TWICE,
+            holds_goods=False,
+        )
+    elif account.received and order.has_transaction:
         draft.conflict(
             "the shop shows an online payment, but a payment was already recorded here; it counts once, so check "
             "whether the customer has paid twice",
             once_per=PAID_TWICE,
             holds_goods=False,
         )
-    return bool(account.received) and not account.awaited
+    # The account counts reshipped cash as received, although the replacement may never collect it.
+    return bool(account.received) and not (account.awaited or payer.reshipped_cash(draft.view))
 
 
 def _check_partial_payment(draft: Draft, received: Money) -> None:

@@ -193,7 +193,7 @@ def test_reshipped_cash_counts_on_the_original_order_if_its_amount_was_in_doubt(
 
 def ship_with_outcome(shop, order_id, outcome):
     shop.work()
-    shop.memory.do(c.ShipParcel(order_id, tracking=f"1Z{order_id}"))
+    shop.memory.do(c.ShipParcel(order_id, tracking=f"1Z{shop.memory.store.head()}"))
     shop.memory.do(c.RecordDelivery(order_id, parcel=1, outcome=outcome))
 
 
@@ -248,6 +248,26 @@ def test_the_reshipped_cash_of_an_imported_order_counts_once_if_the_shop_shows_i
         done[step] += 1
         payments = max(done["pay"], done["delivered"] + done["found"])
         assert sum(net for (net,) in movements(shop.memory.store, "net")) == payments * 2480
+
+
+@pytest.mark.parametrize("outcome", ["cancelled", "lost", "delivered"])
+def test_a_payment_in_the_shop_counts_while_a_replacement_has_yet_to_collect_the_cash(shop, platform, outcome):
+    order = shop.order({"CUP": 2}, method="cod")
+    ship_with_outcome(shop, shop.id(order), "lost")
+    shop.settle()
+    replacement = reship(shop, shop.id(order))
+    shop.settle()
+    (shop.fake.pay_by_card if platform == "woocommerce" else shop.fake.pay)(order)
+    assert net_and_debts(shop) == (2480, [])
+    assert [item.kind for item in shop.items(order)] == ["shop_change"]
+    if outcome == "cancelled":
+        shop.memory.do(c.CancelOrder(replacement))
+        shop.memory.do(c.ResolveCancelledReplacement(replacement, resolution="refund", shipping=True))
+    else:
+        ship_with_outcome(shop, replacement, outcome)
+    if outcome == "lost":
+        shop.memory.do(c.ResolveParcel(replacement, resolution="refund", shipping=True))
+    assert net_and_debts(shop) == (2480, [] if outcome == "delivered" else [2480])
 
 
 def net_and_debts(shop):
