@@ -67,6 +67,7 @@ class Replacement(NamedTuple):
     """A replacement whose own journal lists the cash that it took over. Each receipt is an event with its amount."""
 
     order_id: str
+    first_id: str  # the replacement that took the cash over from the original order
     to_collect: int
     receipts: Sequence[tuple[RecordedEvent, int]]
 
@@ -163,13 +164,14 @@ class _Journal:
     def _left_to_replacements(self, view: OrderView, position: int) -> int:
         """Return the received cash to omit here. A shop can start or cease to show the payment after a reshipment."""
         to_collect = {each.order_id: each.to_collect for each in self._replacements}
-        taken_over = sum(
-            to_collect[settled.replacement_id]
+        first_ids = {
+            settled.replacement_id
             for settled in view.returns.settlements()
             if settled.replacement_id in to_collect and cash_for_replacement(view, settled)  # 0 if the parcel was found
-        )
+        }
+        taken_over = sum(to_collect[order_id] for order_id in first_ids)
         if taken_over and (view.process.shop.reports_payment() or payer.may_have_paid_in_shop(view)):
-            receipts = [receipt for each in self._replacements for receipt in each.receipts]
+            receipts = [pair for each in self._replacements if each.first_id in first_ids for pair in each.receipts]
             collected = sum(amount for cause, amount in receipts if cause.position <= position)
             return min(taken_over, collected, payer.outside_payments(view).received)
         if view.process.shop.is_paid_later():
@@ -229,8 +231,7 @@ def _collected_by_replacement(view: OrderView, original: OrderView) -> int:
     """A connected shop reports this money on the original order instead."""
     if not (view.returns.link and view.returns.link.to_collect) or payer.outside_payments(original).is_reported:
         return 0
-    collected = sum(cash for number, cash in parcel_cash.shares(view).items() if parcel_cash.has_arrived(view, number))
-    return collected + sum(receipt.amount.amount for receipt in view.process.receipts)
+    return parcel_cash.collected(view)
 
 
 def _by_name(view: OrderView, amounts: Counter[int]) -> Counter[str]:

@@ -22,7 +22,7 @@ def related_entries(
     yield from entries(order_id, history, replacements=list(_replacements(store, history)))
 
 
-def _replacements(store: HistoryStore, history: Sequence[RecordedEvent]) -> Iterator[Replacement]:
+def _replacements(store: HistoryStore, history: Sequence[RecordedEvent], first_id: str = "") -> Iterator[Replacement]:
     """Yield the replacements that list their cash themselves, including the replacements of replacements."""
     if not any(isinstance(each.event, OrderPlaced) and each.event.cash_on_delivery for each in history):
         return
@@ -33,8 +33,8 @@ def _replacements(store: HistoryStore, history: Sequence[RecordedEvent]) -> Iter
         if original and not original.process.shop.reports_payment():
             [link] = [each.event for each in events if isinstance(each.event, ReplacementLinked)]
             receipts = [(cause, entry.received) for cause, _, entry in entries(order_id, events, original=original)]
-            yield Replacement(order_id=order_id, to_collect=link.to_collect, receipts=receipts)
-        yield from _replacements(store, events)
+            yield Replacement(order_id, first_id=first_id or order_id, to_collect=link.to_collect, receipts=receipts)
+        yield from _replacements(store, events, first_id or order_id)
 
 
 def _original(store: HistoryStore, history: Sequence[RecordedEvent]) -> OrderView | None:

@@ -14,7 +14,7 @@ from msgspec import structs
 
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
-from orderwright.domain.process.accounts import payer
+from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.shop_connection import PAID_TWICE, PARTLY_PAID
 from orderwright.domain.process.payments.cash_on_delivery import cash_for_replacement
@@ -64,10 +64,13 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether the whole payment is recorded here. Report a conflict if the shop's payment may be a second one."""
     account = outside_account(draft.view)
-    if any(payer.outside_payments(replacement).on_delivery for replacement in draft.context.linked.values()):
+    # The account counts reshipped cash as received, although the replacement may never collect it.
+    replacements = draft.context.linked.values()
+    is_uncollected = payer.outside_payments(draft.view).reshipped > sum(map(parcel_cash.collected, replacements))
+    if is_uncollected or any(payer.outside_payments(replacement).on_delivery for replacement in replacements):
         draft.conflict(
-            "the shop shows a payment, but a replacement is still to collect the cash on delivery; unless that payment "
-            "is this cash, tell the packer or the carrier to collect nothing",
+            "the shop shows a payment, but a replacement has not collected its cash on delivery yet; unless that "
+            "payment is this cash, tell the packer or the carrier to collect nothing for any replacement",
             once_per=PAID_TWICE,
             holds_goods=False,
         )
@@ -78,8 +81,7 @@ def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
             once_per=PAID_TWICE,
             holds_goods=False,
         )
-    # The account counts reshipped cash as received, although the replacement may never collect it.
-    return bool(account.received) and not (account.awaited or payer.reshipped_cash(draft.view))
+    return bool(account.received) and not (account.awaited or is_uncollected)
 
 
 def _check_partial_payment(draft: Draft, received: Money) -> None:

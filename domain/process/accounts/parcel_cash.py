@@ -148,6 +148,14 @@ def has_arrived(view: OrderView, number: int) -> bool:
     return bool((returned - by_line(units for other in others for units in other.units)) & by_line(parcel.units))
 
 
+def collected(replacement: OrderView) -> int:
+    """Return what a replacement's parcels have collected, and what staff have recorded instead."""
+    if not replacement.placed.cash_on_delivery:
+        return 0
+    cash = sum(amount for number, amount in shares(replacement).items() if has_arrived(replacement, number))
+    return cash + sum(receipt.amount.amount for receipt in replacement.process.receipts)
+
+
 def claims(view: OrderView, number: int) -> list[Return]:
     items = view.returns.by_number.values()
     return [item for item in items if item.claim and (item.claim.parcel or NO_PARCEL) == number]

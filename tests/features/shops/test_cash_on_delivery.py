@@ -197,8 +197,16 @@ def ship_with_outcome(shop, order_id, outcome):
     shop.memory.do(c.RecordDelivery(order_id, parcel=1, outcome=outcome))
 
 
-def reship(shop, order_id):
-    return shop.memory.do(c.ResolveParcel(order_id, resolution="replace")).effect.replacement_id
+def import_cash_order(shop):
+    order = shop.fake.checkout({"CUP": 2}, method="cod")
+    document = from_woocommerce(json.dumps(shop.fake.orders[int(order)]), include_unpaid=True).order
+    shop.memory.intake.accept([parse_order(json.dumps(document).encode())])
+    shop.work()
+    return order
+
+
+def reship(shop, order_id, **options):
+    return shop.memory.do(c.ResolveParcel(order_id, resolution="replace", **options)).effect.replacement_id
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
@@ -220,9 +228,7 @@ def reship(shop, order_id):
 )
 def test_the_reshipped_cash_of_an_imported_order_counts_once_if_the_shop_shows_it(connect_in_memory, source, steps):
     shop = connect_in_memory(start=False, settings=STAFF, include_unpaid=True)
-    order = shop.fake.checkout({"CUP": 2}, method="cod")
-    document = from_woocommerce(json.dumps(shop.fake.orders[int(order)]), include_unpaid=True).order
-    shop.memory.intake.accept([parse_order(json.dumps(document).encode())])
+    order = import_cash_order(shop)
     ship_with_outcome(shop, order, "lost")
     replacement = reship(shop, order)
     done = Counter()
@@ -268,6 +274,53 @@ def test_a_payment_in_the_shop_counts_while_a_replacement_has_yet_to_collect_the
     if outcome == "lost":
         shop.memory.do(c.ResolveParcel(replacement, resolution="refund", shipping=True))
     assert net_and_debts(shop) == (2480, [] if outcome == "delivered" else [2480])
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_the_replacement_of_a_found_parcel_does_not_pay_for_another_parcel(connect_in_memory):
+    shop = connect_in_memory(start=False, settings=STAFF, include_unpaid=True)
+    order = import_cash_order(shop)
+    for parcel in (1, 2):
+        shop.memory.do(c.ShipParcel(order, parcel=parcel, lines={1: 1}, tracking=f"1Z{parcel}"))
+    first, _ = (reship(shop, order, parcel=parcel, problem="lost") for parcel in (1, 2))
+    ship_with_outcome(shop, first, "delivered")
+    shop.memory.do(c.RecordDelivery(order, parcel=1, outcome="delivered", correct=True))
+    shop.memory.do(FlagShopChange(order, change="edited", revision="paid"))
+    assert movements(shop.memory.store, "net") == [(1485,), (1485,), (995,)]
+
+
+def reshipped_order(shop, outcome, **options):
+    order = shop.order({"CUP": 2}, method="cod")
+    ship_with_outcome(shop, shop.id(order), "lost")
+    shop.settle()
+    ship_with_outcome(shop, reship(shop, shop.id(order), **options), outcome)
+    shop.settle()
+    return order
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_marking_the_order_as_paid_keeps_what_its_replacement_has_collected(shop):
+    order = reshipped_order(shop, "delivered", lines={1: 1})
+    shop.fake.pay(order)
+    shop.settle()
+    shop.execute(c.ResolveParcel, order, resolution="refund")
+    assert net_and_debts(shop) == (1485, [])
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_marking_a_reshipped_order_as_paid_keeps_a_recorded_excess(shop):
+    order = reshipped_order(shop, "delivered")
+    shop.execute(c.CollectPayment, order, how="elsewhere", amount=500, excess=500)
+    shop.fake.pay(order)
+    assert net_and_debts(shop) == (2980, [500])
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_staff_hear_of_a_payment_in_the_shop_before_they_replace_a_lost_replacement(shop):
+    order = reshipped_order(shop, "lost")
+    shop.fake.pay(order)
+    assert net_and_debts(shop) == (2480, [])
+    assert "shop_change" in [item.kind for item in shop.items(order)]
 
 
 def net_and_debts(shop):
