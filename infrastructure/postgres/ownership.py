@@ -59,7 +59,7 @@ class UsedByAnotherDatabase(StoreUnavailable):
 
 
 class UnconfirmedMembers(UsedByAnotherDatabase):
-    """Registrations explain all members, but only their renewal can show that this database is not a copy."""
+    """Registrations may explain all members, but only their renewal can show that this database is not a copy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,7 +158,8 @@ class Ownership:
         if is_owner and joining is not None and (joining or in_use):
             conflicts &= set(joining) - in_use  # a stray consumer must not keep the owner from adding a process
         separate = f"give each database its own `{self.setting}`"
-        if conflicts & set(counted - registered):
+        unconfirmed = set(registered - trusted)  # these members may have added consumers since their last renewal
+        if conflicts - unconfirmed:
             if joining and not in_use:
                 self.database.execute(_SQL["refuse"], arguments)
             names = ", ".join(sorted(conflicts)[:3]) + (", ..." if len(conflicts) > 3 else "")

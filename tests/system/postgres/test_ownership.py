@@ -80,9 +80,11 @@ def test_a_stray_consumer_is_reported_but_does_not_stop_the_owner(database, serv
 
 
 @pytest.mark.parametrize("change", ["expires_at = expires_at - interval '3 s'", "instance = 'before the failover'"])
-def test_a_dead_member_hides_no_consumer_and_causes_no_lasting_refusal(database, service, change):
+@pytest.mark.parametrize("unreported", [0, 1])
+def test_a_dead_member_hides_no_consumer_and_causes_no_lasting_refusal(database, service, change, unreported):
     killed, restarted = service.claim(database), service.claim(database)
     service.join(killed).stop(has_unsubscribed=False)
+    service.consumers += unreported  # a member adds a consumer to raise its prefetch count, and reports that later
     killed.database.close()
     sessions = "SELECT 1 FROM service_members JOIN pg_stat_activity ON pid = backend_pid"
     await_that(lambda: not restarted.database.rows(sessions))
@@ -92,6 +94,17 @@ def test_a_dead_member_hides_no_consumer_and_causes_no_lasting_refusal(database,
     assert restarted.database.rows("SELECT last_refused_at FROM service_claims") == [(None,)]
     service.consumers = 0
     assert service.join(restarted)
+
+
+def test_a_copy_records_its_refusal_once_the_copied_registrations_expire(database, service):
+    copy = service.claim(database)
+    ownership.Member(copy, ["orders"]).register(admitted=False)
+    copy.database.execute("UPDATE service_members SET instance = 'the original', admitted = true")
+    service.consumers = 2
+    assert not service.join(copy)
+    copy.database.execute("UPDATE service_members SET expires_at = now()")
+    assert not service.join(copy)
+    assert copy.database.rows("SELECT last_refused_at IS NOT NULL FROM service_claims") == [(True,)]
 
 
 def test_a_member_that_leaves_during_the_check_is_not_foreign(database, service):
