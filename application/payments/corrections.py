@@ -36,6 +36,8 @@ from orderwright.domain.process.payments.steps import needs_transfer_hold, place
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, join
 
+SHOP_PAYMENT = 0  # the number of the payment that staff marked in a connected shop
+
 
 @redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
@@ -45,9 +47,8 @@ class ReversePayment(OrderCommand):
     An order that waited for the payment goes on hold again. The command is refused if the shop has repaid money because
     of the payment, and does not apply to a payment that replaced a failed charge.
 
-    It also reverses a connected shop's payment that no gateway made, such as a bank transfer. That payment needs no
-    `number`, unless staff have recorded others; it then has the next one. Record the real payment with `CollectPayment`,
-    because marking it in the shop again has no effect.
+    It also reverses a connected shop's payment that no gateway made, such as a bank transfer. That payment has the
+    number 0. Record the real payment with `CollectPayment`, because marking it in the shop again has no effect.
 
     Args:
         order_id: The shop's order ID.
@@ -62,13 +63,13 @@ class ReversePayment(OrderCommand):
     note: str = ""
 
     def validate(self) -> dict[str, object]:
-        if self.number is not None:
+        if self.number not in (None, SHOP_PAYMENT):
             positive(self.number, "number")
         return {"note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         read = view.process.shop.last_read
-        if read and self.number == shop_payment_number(view):
+        if read and self._selects_shop_payment(view):
             if shop_reversal.marked_payment(view):
                 _refuse_while_shop_refunds(view)
                 note = context.encrypt(view, self.note)
@@ -76,6 +77,9 @@ class ReversePayment(OrderCommand):
             if read.is_paid_later and context.recorded(ShopPaymentReversed):
                 return ()
         return self._reverse_recorded(view, context)
+
+    def _selects_shop_payment(self, view: OrderView) -> bool:
+        return not view.process.receipts if self.number is None else self.number == SHOP_PAYMENT
 
     def _reverse_recorded(self, view: OrderView, context: CommandContext) -> Changes:
         number = self._number(view, context)
@@ -103,9 +107,7 @@ class ReversePayment(OrderCommand):
 
     def _number(self, view: OrderView, context: CommandContext) -> int:
         count = len(view.process.receipts)
-        if not count and shop_reversal.marked_payment(view):
-            raise CommandRefused("omit the number to reverse the shop's payment", field="number")
-        if not count:
+        if not (count or shop_reversal.marked_payment(view)):
             raise CommandRefused(
                 "staff have recorded no payment for an invoice, a transfer or cash on delivery on this order; "
                 "other payments cannot be reversed, unless the last read from a connected shop shows that no gateway "
@@ -115,11 +117,11 @@ class ReversePayment(OrderCommand):
         is_ambiguous = reversible_payments(view) and context.recorded(ShopPaymentReversed)
         if self.number is None and count == 1 and not is_ambiguous:
             return 1
-        if self.number is None or self.number > count:
+        if self.number is None or not 1 <= self.number <= count:
             payments = reversible_payments(view).items()
             choices = join(", ", [Text(f"{n} (", each.amount, ", recorded ", each.at, ")") for n, each in payments])
             if shop_reversal.marked_payment(view):
-                choices = Text(f"{shop_payment_number(view)} (marked in the shop)")
+                choices = Text(f"{SHOP_PAYMENT} (marked in the shop)")
             raise CommandRefused(Text("choose the payment; valid numbers: ", choices or "none"), field="number")
         return self.number
 
@@ -130,7 +132,7 @@ class ReversePayment(OrderCommand):
 
     def notice(self, view: OrderView) -> str:
         if view.process.receipts and shop_reversal.marked_payment(view):
-            return f"the payment that was marked in the shop counts; its number is {shop_payment_number(view)}"
+            return f"the payment that was marked in the shop counts; its number is {SHOP_PAYMENT}"
         awaited = outside_account(view).awaited
         hold = ", and the order is on hold until that arrives" if is_held_for_transfer(view) else ""
         read = view.process.shop.last_read
@@ -139,8 +141,8 @@ class ReversePayment(OrderCommand):
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if earlier.find(ShopPaymentReversed):
-            return self.number == shop_payment_number(earlier.before)
-        return earlier.find(RecordedPaymentReversed)[0].number == (self.number or 1)
+            return self._selects_shop_payment(earlier.before)
+        return earlier.find(RecordedPaymentReversed)[0].number == (1 if self.number is None else self.number)
 
 
 @redact_repr("note")
@@ -188,11 +190,6 @@ class KeepExcess(OrderCommand):
 def reversible_payments(view: OrderView) -> dict[int, AwaitedPaymentReceived]:
     """Return the recorded payments that are not reversed, by number."""
     return {number: each for number, each in enumerate(view.process.receipts, start=1) if each.amount.amount}
-
-
-def shop_payment_number(view: OrderView) -> int | None:
-    """Return the number that selects the shop's payment. A command without one has always meant a recorded payment."""
-    return len(view.process.receipts) + 1 if view.process.receipts else None
 
 
 def read_open_excess(handler: CommandHandler, view: OrderView) -> int:
@@ -254,7 +251,7 @@ def _refuse_if_repaid(view: OrderView, earlier: OrderView, amount: int) -> None:
 def _refuse_if_paid_in_shop(view: OrderView) -> None:
     if shop_reversal.marked_payment(view):
         raise CommandRefused(
-            f"the order has since been marked as paid in the shop; first reverse payment {shop_payment_number(view)}"
+            f"the order has since been marked as paid in the shop; first reverse payment {SHOP_PAYMENT}"
         )
     is_paid_online = any(conflict.cause == PAID_TWICE for conflict in view.process.shop.conflicts)
     if view.process.shop.reports_payment() or (is_paid_online and outside_account(view).awaited):

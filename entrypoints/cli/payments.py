@@ -129,14 +129,14 @@ def reverse(
     *,
     order_id: OrderId,
     number: Annotated[
-        int | None, typer.Option(help="the payment's number; if the order has several, omit it to list them", min=1)
+        int | None, typer.Option(help="the payment's number; if the order has several, omit it to list them", min=0)
     ] = None,
     note: Note = "",
 ) -> int:
     """Reverse a payment that was recorded by mistake, as on the wrong invoice. This moves no money.
 
-    It also reverses a connected shop's payment that no gateway made, such as a bank transfer. If staff have recorded
-    other payments, that one has the next number.
+    It also reverses a connected shop's payment that no gateway made, such as a bank transfer. That payment has the
+    number 0.
     """
     from orderwright.application.payments.corrections import ReversePayment
 

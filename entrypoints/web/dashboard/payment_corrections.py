@@ -1,11 +1,6 @@
 """The forms that reverse a recorded payment or keep its excess."""
 
-from orderwright.application.payments.corrections import (
-    KeepExcess,
-    ReversePayment,
-    reversible_payments,
-    shop_payment_number,
-)
+from orderwright.application.payments.corrections import SHOP_PAYMENT, KeepExcess, ReversePayment, reversible_payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.payments.shop_reversal import marked_payment
 from orderwright.entrypoints.web.dashboard.form_parsing import note
@@ -22,7 +17,7 @@ def reversal_form(name: str, context: RequestContext, order_id: str) -> Page:
 def reverse(context: RequestContext, order_id: str) -> ViewResult:
     number = context.request.form.get("number", type=int)
     if context.request.form.get("number") == "shop":
-        number = shop_payment_number(context.order_view(order_id))
+        number = SHOP_PAYMENT
     elif number is None:
         raise CommandRefused("choose the payment to reverse", field="number")
     command = ReversePayment(order_id, number=number, note=note(context.request))

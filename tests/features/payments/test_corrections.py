@@ -67,7 +67,7 @@ def test_the_row_of_a_reversal_has_the_method_and_bank_details_of_its_receipt(sh
     pay(shop, 1000, bank_date=day, bank_reference="TRANSFER 17")
 
 
-@pytest.mark.parametrize(("payments", "number"), [(0, None), (2, None), (1, 2)])
+@pytest.mark.parametrize(("payments", "number"), [(0, None), (2, None), (1, 2), (1, 0), (1, -1)])
 def test_a_reversal_must_identify_one_recorded_payment(shop, payments, number):
     shop.order(CUPS, payment=None, **INVOICE)
     for _ in range(payments):

@@ -391,10 +391,11 @@ def test_a_transfer_that_pays_later_takes_a_bank_date_and_an_excess(shop, invoic
 def test_an_invoice_that_staff_marked_and_recorded_by_mistake_needs_two_reversals_and_still_ships(shop, invoice):
     record(shop, invoice, TOTAL)
     shop.fake.pay(invoice)
-    for number, status in [(None, "applied"), (None, "no_change"), (2, "applied"), (2, "no_change")]:
+    for number, status in [(None, "applied"), (None, "no_change"), (0, "applied"), (0, "no_change")]:
         shop.settle()
         assert shop.execute(c.ReversePayment, invoice, number=number).status == status
     assert money(shop, invoice) == ([TOTAL, -TOTAL] * 2, TOTAL, 0)
     ship(shop, invoice)
     record(shop, invoice, TOTAL)
+    assert shop.execute(c.ReversePayment, invoice, number=0).status == "no_change"
     assert money(shop, invoice) == ([TOTAL, -TOTAL] * 2 + [TOTAL], 0, 0)

@@ -180,3 +180,36 @@ def test_a_partly_refunded_payment_is_not_reversed(shop, order):
     with pytest.raises(CommandRefused):
         shop.execute(c.ReversePayment, order)
     assert money(shop, order) == ([TOTAL, -CUP], 0, 0)
+
+
+@only_woocommerce
+def test_a_restored_order_has_its_payment_reversed_on_the_successor(shop, order):
+    original = shop.id(order)
+    for status in ("cancelled", "processing"):
+        shop.fake.set_status(order, status)
+        shop.settle()
+    with pytest.raises(CommandRefused):
+        shop.runtime.handler().execute(c.ReversePayment(original), actor="staff")
+    shop.execute(c.ReversePayment, order)
+    rows, awaited, owed = money(shop, order)
+    assert (sum(rows), awaited, owed) == (0, TOTAL, 0)
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_staff_are_asked_about_an_online_payment_that_the_shop_adds_to_the_reversed_one(shop, order):
+    shop.execute(c.ReversePayment, order)
+    shop.fake.set_quantity(order, "CUP", 3)
+    shop.settle()
+    shop.fake.orders[order].is_manual = False
+    shop.fake.pay(order)
+    assert money(shop, order)[0] == REVERSED
+    causes = {conflict.cause for conflict in shop.view(order).process.shop.conflicts}
+    assert f"paid-after-reversal:{TOTAL + CUP}" in causes
+
+
+def test_a_payment_is_not_reversed_after_a_card_has_paid_for_an_edit(shop, order):
+    shop.execute(c.EditOrder, order, add=[c.NewLine(sku="CUP", quantity=1, amount=CUP)], payment="pm_card_visa")
+    before = money(shop, order)
+    with pytest.raises(CommandRefused, match="card"):
+        shop.execute(c.ReversePayment, order)
+    assert money(shop, order) == before
