@@ -52,7 +52,7 @@ class ReversePayment(OrderCommand):
 
     Args:
         order_id: The shop's order ID.
-        number: The payment's number, counted from 1 in the order of recording. Required if the order has several.
+        number: The payment's number, counted from 1 in the order of recording, or 0. Required if the order has several.
         note: An explanation, stored in the order's history.
     """
 
@@ -63,7 +63,8 @@ class ReversePayment(OrderCommand):
     note: str = ""
 
     def validate(self) -> dict[str, object]:
-        if self.number not in (None, SHOP_PAYMENT):
+        is_shop_payment = type(self.number) is int and self.number == SHOP_PAYMENT
+        if self.number is not None and not is_shop_payment:
             positive(self.number, "number")
         return {"note": parse_note(self.note)}
 

@@ -52,8 +52,7 @@ class _State(Enum):
 def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     """Store the decision in the draft's read before any rule uses it. Return the order without a payment to ignore."""
     before = draft.last_read
-    is_abandoned = order.status in {"cancelled", "trashed"} and not _is_reversal_final(draft, order)
-    if before.has_stale_transaction and (order.is_paid_manually or is_abandoned):
+    if before.has_stale_transaction and (order.is_paid_manually or _has_ended_unpaid(draft, order)):
         order = replace(order, has_transaction=False)
     is_assumed = order.assumes_payment(was_assumed=before.is_payment_assumed)
     match _state(draft, order, is_assumed=is_assumed):
@@ -83,6 +82,13 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     if is_held_for_transfer(draft.view):
         draft.add(release_if_nothing_due(draft.view, draft.context.now))
     return order
+
+
+def _has_ended_unpaid(draft: Draft, order: OrderSnapshot) -> bool:
+    """An attempt's ID must not pay an ended order. After a reversal or a complete record, it only raises a conflict."""
+    account = outside_account(draft.view)
+    is_recorded = account.received and not account.awaited
+    return order.status in ENDED and not (is_recorded or _is_reversal_final(draft, order))
 
 
 def _state(draft: Draft, order: OrderSnapshot, *, is_assumed: bool) -> _State:
@@ -133,7 +139,8 @@ def _without_reversed_payment(draft: Draft, order: OrderSnapshot) -> OrderSnapsh
     """Ask staff about each further payment through a gateway, as for goods that an edit has added."""
     if (order.received or order.has_transaction) and not order.is_paid_manually:
         draft.conflict(
-            "the shop shows an online payment after the reversal; check it, and record here what has really arrived",
+            "the shop shows an online payment or attempt after the reversal; check it, and record here what has really "
+            "arrived",
             once_per=f"paid-after-reversal:{order.received or 0}",
             holds_goods=False,
         )

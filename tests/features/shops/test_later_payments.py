@@ -382,6 +382,43 @@ def test_a_failed_online_payment_counts_only_once_the_status_shows_its_success(s
     assert money(shop, invoice) == (rows, 0, 0)
 
 
+@only_woocommerce
+def test_staff_record_an_online_payment_that_succeeded_just_before_the_cancellation(shop, invoice):
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    shop.fake.set_status(invoice, "pending")
+    shop.settle()
+    shop.fake.pay_by_card(invoice)
+    shop.fake.cancel(invoice)
+    assert money(shop, invoice) == ([], 0, 0)
+    assert [item.kind for item in shop.items()] == ["payment_check"]
+    record(shop, invoice, TOTAL)
+    assert money(shop, invoice) == ([TOTAL], 0, TOTAL)
+    shop.fake.set_status(invoice, "refunded")
+    assert money(shop, invoice) == ([TOTAL, -TOTAL], 0, 0)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("amount", [1000, TOTAL])
+def test_staff_check_an_online_attempt_on_a_cancelled_invoice_with_a_recorded_payment(shop, invoice, amount):
+    record(shop, invoice, amount)
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    for status in ("pending", "cancelled", "cancelled"):
+        shop.fake.set_status(invoice, status)
+        shop.settle()
+    assert money(shop, invoice) == ([amount], 0, amount)
+    assert {item.kind for item in shop.items()} & {"payment_check", "shop_change"}
+
+
+@only_woocommerce
+def test_a_refund_that_closes_an_invoice_after_a_failed_online_payment_moves_no_money(shop, invoice):
+    ship(shop, invoice)
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    shop.fake.set_status(invoice, "failed")
+    shop.settle()
+    shop.fake.set_status(invoice, "refunded")
+    assert money(shop, invoice) == ([], 0, 0)
+
+
 def test_a_transfer_that_pays_later_takes_a_bank_date_and_an_excess(shop, invoice):
     shop.execute(c.CollectPayment, invoice, how="elsewhere", amount=3000, excess=21, bank_date=date(2025, 1, 31))
     assert movements(shop.memory.store, "net bank_date") == [(3000, "2025-01-31")]
