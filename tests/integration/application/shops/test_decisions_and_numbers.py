@@ -266,3 +266,14 @@ def test_staff_reverse_a_transfer_that_they_marked_in_the_shop(connect):
     shop.settle()
     assert "€9.89 to pay" not in staff.page("/orders?awaits_payment=1").text
     assert shop.problems() == []
+
+
+def test_the_manuals_reversal_keeps_the_real_payment_when_staff_repeat_it(connect):
+    shop = connect(settings=STAFF)
+    order = shop.fake.checkout({"TEA": 1}, paid=False)
+    shop.fake.pay(order)
+    shop.settle()
+    reverse = Page("docs/how-to/ways-to-pay.md").span("payments reverse ORDER --number").replace("ORDER", order)
+    assert json.loads(run(shop, f"{reverse} --json").splitlines()[0])["status"] == "applied"
+    shop.execute(c.CollectPayment, order, how="elsewhere", amount=989)
+    assert json.loads(run(shop, f"{reverse} --json").splitlines()[0])["status"] == "no_change"
