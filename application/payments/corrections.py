@@ -112,7 +112,8 @@ class ReversePayment(OrderCommand):
             raise CommandRefused(
                 "staff have recorded no payment for an invoice, a transfer or cash on delivery on this order; "
                 "other payments cannot be reversed, unless the last read from a connected shop shows that no gateway "
-                "made them"
+                "made them",
+                field="number" if self.number == SHOP_PAYMENT else None,
             )
         # Without a number, the command could be a repeated reversal of the shop's payment.
         is_ambiguous = reversible_payments(view) and context.recorded(ShopPaymentReversed)

@@ -107,6 +107,7 @@ class OrderSnapshot:
     - `pays_later`: the setting `pay_later_methods` names the order's payment method.
     - `may_be_completed_by_us`: the order has been completed, and has a shipment, after which the connector does that.
     - `has_transaction`: a platform that does not record `received` has a payment provider's ID for the payment.
+      With `has_gateway_refund`, that provider has also made a refund, which proves that the payment succeeded.
     - `awaits_payment`: the order has a status in which a gateway leaves a failed or unfinished transaction.
     - `is_paid_manually`: no gateway has made any of the payments that the shop shows.
     - `is_partly_paid`: the shop has `received` some money, and still expects more.
@@ -157,6 +158,7 @@ class OrderSnapshot:
     pays_later: bool = False
     may_be_completed_by_us: bool = False
     has_transaction: bool = False
+    has_gateway_refund: bool = False
     awaits_payment: bool = False
     is_paid_manually: bool = False
     is_partly_paid: bool = False

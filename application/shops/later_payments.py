@@ -52,8 +52,8 @@ class _State(Enum):
 def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     """Store the decision in the draft's read before any rule uses it. Return the order without a payment to ignore."""
     before = draft.last_read
-    if before.has_stale_transaction and (order.is_paid_manually or _has_ended_unpaid(draft, order)):
-        order = replace(order, has_transaction=False)
+    if before.has_stale_transaction:
+        order = _without_stale_transaction(draft, order)
     is_assumed = order.assumes_payment(was_assumed=before.is_payment_assumed)
     match _state(draft, order, is_assumed=is_assumed):
         case _State.PAID_AT_IMPORT:
@@ -84,11 +84,26 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     return order
 
 
-def _has_ended_unpaid(draft: Draft, order: OrderSnapshot) -> bool:
-    """An attempt's ID must not pay an ended order. After a reversal or a complete record, it only raises a conflict."""
-    account = outside_account(draft.view)
-    is_recorded = account.received and not account.awaited
-    return order.status in ENDED and not (is_recorded or _is_reversal_final(draft, order))
+def _without_stale_transaction(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
+    """Ignore an earlier attempt's ID if the method is offline, or if nothing else shows that an ended order was paid."""
+    before, without_id = draft.last_read, replace(order, has_transaction=False)
+    if order.is_paid_manually:
+        return without_id
+    depends_on_id = without_id.assumes_payment(was_assumed=before.is_payment_assumed)
+    if order.status not in ENDED or not depends_on_id or _is_reversal_final(draft, order):
+        return order
+    if before.status in ENDED:  # the order has no price left for a payment to cover, so only staff can record one
+        return without_id
+    if order.has_gateway_refund:
+        return order
+    was_asked = any(conflict.cause == PAID_TWICE for conflict in draft.view.process.shop.conflicts)
+    if before.is_paid_later and not was_asked and (outside_account(draft.view).received or has_shipped(draft.view)):
+        draft.conflict(
+            "the shop shows an online payment attempt, which does not count; check whether it has succeeded, and record "
+            "here any money that is not recorded yet",
+            holds_goods=False,
+        )
+    return without_id
 
 
 def _state(draft: Draft, order: OrderSnapshot, *, is_assumed: bool) -> _State:

@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.returns.events import EarlierRefunds
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
@@ -138,9 +139,14 @@ def reverse(
     It also reverses a connected shop's payment that no gateway made, such as a bank transfer. That payment has the
     number 0.
     """
-    from orderwright.application.payments.corrections import ReversePayment
+    from orderwright.application.payments.corrections import SHOP_PAYMENT, ReversePayment
 
-    return execute(cli, ReversePayment(checked_id(order_id), number=number, note=parse_note(note)))
+    try:
+        return execute(cli, ReversePayment(checked_id(order_id), number=number, note=parse_note(note)))
+    except CommandRefused as error:
+        if number == SHOP_PAYMENT and error.field == "number":  # without a shop's payment, numbers start at 1
+            raise Usage(f"--number: {error.reason}") from error
+        raise
 
 
 @command(app, "keep-excess", options=WRITE_OPTIONS, example="payments keep-excess INVOICE-1 --amount 0.20")

@@ -108,7 +108,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `is_payment_assumed`: the shop has shown the order as paid only because its status changed, or by mistake.
     - `is_marked_paid`: no gateway has made the payment that the shop reports, so staff can reverse it.
     - `has_stale_transaction`: the order had a transaction ID while it was unpaid, or staff have reversed its payment. Such
-      an ID then proves nothing with an offline method, or on a cancelled or refunded order.
+      an ID alone then proves nothing with an offline method, or on a cancelled or refunded order.
     - `repaid`: the part of the shop's refunds that returned money while the order was `is_paid_later`.
     """
 

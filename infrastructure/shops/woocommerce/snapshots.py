@@ -345,6 +345,7 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
         "itemized": sum(_itemized(refund, order, kinds) for refund in refunds),
         "refunded_tax": sum(_refunded_tax(refund, currency) for refund in refunds),
         "refunds": [_refund(refund, currency) for refund in refunds],
+        "has_gateway_refund": any(refund.values.get("refunded_payment") is True for refund in refunds),
         "refundable": order.amount("total", currency) - sum(refund.amount("amount", currency) for refund in listed),
         "last_request": max([stored_request, *map(request_number, listed)]),
         "paid_requests": {request_number(refund) for refund in refunds} - {0},

@@ -395,6 +395,7 @@ def test_staff_record_an_online_payment_that_succeeded_just_before_the_cancellat
     assert money(shop, invoice) == ([TOTAL], 0, TOTAL)
     shop.fake.set_status(invoice, "refunded")
     assert money(shop, invoice) == ([TOTAL, -TOTAL], 0, 0)
+    assert not shop.view(invoice).process.shop.conflicts
 
 
 @only_woocommerce
@@ -406,7 +407,20 @@ def test_staff_check_an_online_attempt_on_a_cancelled_invoice_with_a_recorded_pa
         shop.fake.set_status(invoice, status)
         shop.settle()
     assert money(shop, invoice) == ([amount], 0, amount)
-    assert {item.kind for item in shop.items()} & {"payment_check", "shop_change"}
+    assert "shop_change" in {item.kind for item in shop.items()}
+    assert len(shop.view(invoice).process.shop.conflicts) == 1
+
+
+@only_woocommerce
+def test_a_mistaken_record_stays_reversible_after_a_failed_online_attempt_and_a_cancellation(shop, invoice):
+    ship(shop, invoice)
+    record(shop, invoice, TOTAL)
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    for status in ("failed", "cancelled"):
+        shop.fake.set_status(invoice, status)
+        shop.settle()
+    shop.execute(c.ReversePayment, invoice)
+    assert money(shop, invoice) == ([TOTAL, -TOTAL], TOTAL, 0)
 
 
 @only_woocommerce
@@ -417,6 +431,43 @@ def test_a_refund_that_closes_an_invoice_after_a_failed_online_payment_moves_no_
     shop.settle()
     shop.fake.set_status(invoice, "refunded")
     assert money(shop, invoice) == ([], 0, 0)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("recorded", [0, 1000])
+def test_a_refund_through_the_gateway_shows_that_an_online_attempt_has_succeeded(shop, invoice, recorded):
+    ship(shop, invoice)
+    if recorded:
+        record(shop, invoice, recorded)
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    shop.fake.set_status(invoice, "pending")
+    shop.settle()
+    shop.fake.pay_by_card(invoice)
+    shop.fake.refund(invoice, amount=TOTAL)
+    receipts = [recorded, TOTAL - recorded] if recorded else [TOTAL]
+    assert money(shop, invoice) == ([*receipts, -TOTAL], 0, 0)
+    assert [conflict.cause for conflict in shop.view(invoice).process.shop.conflicts] == ["paid-twice"] * bool(recorded)
+
+
+@only_woocommerce
+@pytest.mark.parametrize("is_shipped", [False, True])
+def test_staff_still_check_an_attempt_that_the_gateway_refunds_partly_after_the_cancellation(shop, invoice, is_shipped):
+    if is_shipped:
+        ship(shop, invoice)
+    shop.fake.orders[int(invoice)] |= {"payment_method": "stripe", "transaction_id": "attempt"}
+    shop.fake.set_status(invoice, "pending")
+    shop.settle()
+    shop.fake.pay_by_card(invoice)
+    shop.fake.cancel(invoice)
+    shop.settle()
+    shop.fake.refund(invoice, amount=500)
+    assert money(shop, invoice)[0] == []
+    if is_shipped:
+        assert any("attempt" in conflict.description for conflict in shop.view(invoice).process.shop.conflicts)
+    else:
+        assert [item.kind for item in shop.items()] == ["payment_check"]
+    record(shop, invoice, TOTAL - 500)
+    assert money(shop, invoice) == ([TOTAL - 500], 0, 0 if is_shipped else TOTAL - 500)
 
 
 def test_a_transfer_that_pays_later_takes_a_bank_date_and_an_excess(shop, invoice):

@@ -325,6 +325,7 @@ class FakeWooCommerce(FakeShop):
             ):
                 raise NotPossible("the refund exceeds what is left")
             refund = template | {"id": next(self._ids), "amount": _decimal(amount), "line_items": []}
+            refund["refunded_payment"] = not manually and found["payment_method"] == "stripe"
             if shipping:
                 totals = {"total": _decimal(-_SHIPPING), "total_tax": _decimal(-_SHIPPING_TAX)}
                 refund["shipping_lines"] = [found["shipping_lines"][0] | totals]

@@ -323,6 +323,7 @@ def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="25.19", excess="0.20")
     assert CliRunner().invoke(app, "payments keep-excess o1 --amount 0.20").exit_code == 0
     assert "valid numbers: 2 (" in CliRunner().invoke(app, "payments reverse o1").stderr
+    assert CliRunner().invoke(app, "payments reverse o1 --number 0").exit_code == 2
     assert "24.99 is still to pay" in CliRunner().invoke(app, "payments reverse o1 --number 2").stderr
     assert staff.pipeline.client.execute(c.ReversePayment("o1", number=2)).status == "no_change"
 
