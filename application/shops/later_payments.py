@@ -89,18 +89,20 @@ def _without_stale_transaction(draft: Draft, order: OrderSnapshot) -> OrderSnaps
     before, without_id = draft.last_read, replace(order, has_transaction=False)
     if order.is_paid_manually:
         return without_id
-    depends_on_id = without_id.assumes_payment(was_assumed=before.is_payment_assumed)
-    if order.status not in ENDED or not depends_on_id or _is_reversal_final(draft, order):
-        return order
-    if before.status in ENDED:  # the order has no price left for a payment to cover, so only staff can record one
-        return without_id
-    if order.has_gateway_refund:
+    was_assumed = before.is_payment_assumed
+    depends_on_id = without_id.assumes_payment(was_assumed=was_assumed) != order.assumes_payment(
+        was_assumed=was_assumed
+    )
+    # If an earlier read has ended the order, no price may be left for the payment to cover. Staff then record it.
+    is_proven = order.has_gateway_refund and before.status not in ENDED
+    if order.status not in ENDED or not depends_on_id or is_proven or _is_reversal_final(draft, order):
         return order
     was_asked = any(conflict.cause == PAID_TWICE for conflict in draft.view.process.shop.conflicts)
-    if before.is_paid_later and not was_asked and (outside_account(draft.view).received or has_shipped(draft.view)):
+    if before.is_paid_later and not was_asked:
         draft.conflict(
             "the shop shows an online payment attempt, which does not count; check whether it has succeeded, and record "
             "here any money that is not recorded yet",
+            once_per="unproven-attempt",
             holds_goods=False,
         )
     return without_id

@@ -42,6 +42,10 @@ def record(shop, order, amount):
     shop.execute(c.CollectPayment, order, how="elsewhere", amount=amount)
 
 
+def causes(shop, order):
+    return [conflict.cause for conflict in shop.view(order).process.shop.conflicts]
+
+
 def money(shop, order):
     """Return the movements, the open amount and the money owed."""
     shop.settle()
@@ -390,12 +394,23 @@ def test_staff_record_an_online_payment_that_succeeded_just_before_the_cancellat
     shop.fake.pay_by_card(invoice)
     shop.fake.cancel(invoice)
     assert money(shop, invoice) == ([], 0, 0)
-    assert [item.kind for item in shop.items()] == ["payment_check"]
+    assert {item.kind for item in shop.items()} == {"payment_check", "shop_change"}
     record(shop, invoice, TOTAL)
     assert money(shop, invoice) == ([TOTAL], 0, TOTAL)
     shop.fake.set_status(invoice, "refunded")
     assert money(shop, invoice) == ([TOTAL, -TOTAL], 0, 0)
-    assert not shop.view(invoice).process.shop.conflicts
+    assert causes(shop, invoice) == ["unproven-attempt"]
+
+
+@only_woocommerce
+def test_an_invoice_plugins_own_reference_is_no_online_attempt(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, pay_later_methods=["invoice"])
+    order = shop.fake.checkout({"TEA": 1}, paid=False)
+    shop.fake.orders[int(order)] |= {"payment_method": "invoice", "transaction_id": "INV-17"}
+    for status in ("processing", "cancelled"):
+        shop.fake.set_status(order, status)
+        shop.settle()
+    assert (money(shop, order), causes(shop, order)) == (([], 0, 0), [])
 
 
 @only_woocommerce
@@ -407,8 +422,7 @@ def test_staff_check_an_online_attempt_on_a_cancelled_invoice_with_a_recorded_pa
         shop.fake.set_status(invoice, status)
         shop.settle()
     assert money(shop, invoice) == ([amount], 0, amount)
-    assert "shop_change" in {item.kind for item in shop.items()}
-    assert len(shop.view(invoice).process.shop.conflicts) == 1
+    assert causes(shop, invoice) == ["unproven-attempt"]
 
 
 @only_woocommerce
@@ -446,7 +460,7 @@ def test_a_refund_through_the_gateway_shows_that_an_online_attempt_has_succeeded
     shop.fake.refund(invoice, amount=TOTAL)
     receipts = [recorded, TOTAL - recorded] if recorded else [TOTAL]
     assert money(shop, invoice) == ([*receipts, -TOTAL], 0, 0)
-    assert [conflict.cause for conflict in shop.view(invoice).process.shop.conflicts] == ["paid-twice"] * bool(recorded)
+    assert causes(shop, invoice) == ["paid-twice"] * bool(recorded)
 
 
 @only_woocommerce
@@ -462,10 +476,7 @@ def test_staff_still_check_an_attempt_that_the_gateway_refunds_partly_after_the_
     shop.settle()
     shop.fake.refund(invoice, amount=500)
     assert money(shop, invoice)[0] == []
-    if is_shipped:
-        assert any("attempt" in conflict.description for conflict in shop.view(invoice).process.shop.conflicts)
-    else:
-        assert [item.kind for item in shop.items()] == ["payment_check"]
+    assert causes(shop, invoice).count("unproven-attempt") == 1
     record(shop, invoice, TOTAL - 500)
     assert money(shop, invoice) == ([TOTAL - 500], 0, 0 if is_shipped else TOTAL - 500)
 

@@ -168,7 +168,7 @@ def test_a_payment_with_bank_details_is_recorded_and_corrected(api):
     created = api.send("POST", "/orders", json=order)
     assert created.status == 201, created.json()
     refused = post("reverse-payment", number=0)
-    assert (refused.status, refused.json()["field"]) == (422, "number")
+    assert (refused.status, refused.json()["errors"][0]["field"]) == (422, "number")
     payment = {"how": "elsewhere", "amount": 3090, "excess": 10, "bank_reference": "PAYER-0042"}
     for day in ("29.01.2021", "2021-01-29T10:00:00Z", "2999-01-29", 20210129):
         assert post("collect-payment", **payment, bank_date=day).status in {409, 422}
