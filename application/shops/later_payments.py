@@ -86,7 +86,8 @@ def follow(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 
 def _without_stale_transaction(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
     """Ignore an earlier attempt's ID if the method is offline, or if nothing else shows that an ended order was paid."""
-    before, without_id = draft.last_read, replace(order, has_transaction=False)
+    before = draft.last_read
+    without_id = replace(order, has_transaction=False)
     if order.is_paid_manually:
         return without_id
     was_assumed = before.is_payment_assumed
@@ -101,7 +102,7 @@ def _without_stale_transaction(draft: Draft, order: OrderSnapshot) -> OrderSnaps
     if before.is_paid_later and not was_asked:
         draft.conflict(
             "the shop shows an online payment attempt, which does not count; check whether it has succeeded, and record "
-            "here any money that is not recorded yet",
+            "here the part of it that you have neither refunded nor recorded",
             once_per="unproven-attempt",
             holds_goods=False,
         )
