@@ -18,12 +18,14 @@ from dataclasses import dataclass, field, replace
 from itertools import cycle, islice
 from pathlib import Path
 from typing import Any, LiteralString
+from unittest.mock import patch
 
 import orjson
 import psycopg
 
 from benchmarks.flow import LABEL_BYTES
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of, pss_mb
+from orderwright import Client
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.demand import demand
@@ -62,6 +64,7 @@ class Deployment:
     - `processes`: the arguments of each long-running process.
     - `rabbitmq`: whether a new RabbitMQ node replaces PGMQ.
     - `role_limit`: if set, all commands connect with 2 ms of latency, as a role that may open this many connections.
+    - `postgres_settings`: additional settings of the PostgreSQL server.
     """
 
     orders: int
@@ -73,6 +76,7 @@ class Deployment:
     processes: Sequence[Sequence[str]] = PROCESSES
     rabbitmq: bool = False
     role_limit: int | None = None
+    postgres_settings: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,7 +110,8 @@ def deploy(deployment: Deployment) -> Iterator["Pipeline"]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
         database_directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
-        postgres = EmbeddedPostgres(database_directory, settings=tcp_settings() if deployment.role_limit else None)
+        network = tcp_settings() if deployment.role_limit else {}
+        postgres = EmbeddedPostgres(database_directory, settings={**network, **deployment.postgres_settings})
         dsn = stack.enter_context(postgres).dsn
         if deployment.role_limit:
             server = stack.enter_context(hosted_server(PostgresServer(dsn)))
@@ -164,6 +169,18 @@ class Pipeline:
         )
         assert process.returncode == 0, f"{command} failed: {process.stdout}{process.stderr}"
         return process.stdout
+
+    @contextmanager
+    def client(self) -> Iterator[Client]:
+        """Connect a client with the settings of the processes, so that it wakes the workers through their broker."""
+        with patch.dict(os.environ, self._environment, clear=True), Client.connect() as client:
+            yield client
+
+    def add_worker(self) -> int:
+        """Start another worker, and return its process ID without waiting for its registration."""
+        process = self._start(["worker"], self._stack)
+        self._processes.append(("worker", process))
+        return process.pid
 
     def restart_database(self) -> None:
         self._connection.close()
@@ -234,6 +251,9 @@ class Pipeline:
                 assert process.poll() is None, f"{role} exited: {Path(self._log.name).read_text('utf-8')[-2000:]}"
             assert time.monotonic() < deadline, f"timed out waiting for: {query}"
             time.sleep(0.2)
+
+    def execute(self, statements: LiteralString) -> None:
+        self._connection.execute(statements)
 
     def row(self, query: LiteralString, *values: object) -> tuple[Any, ...]:
         return self._connection.execute(query, values).fetchall()[0]

@@ -156,9 +156,9 @@ def measure_peer(case: Case, peer: Peer, server: Server | None) -> Result:
             environment[server.variable] = server.address
             pids.append(server.pid)
         work = peer.work.format(concurrency=concurrency)
-        pids += [stack.enter_context(_process(work, environment)) for _ in range(WORKERS)]
+        pids += [stack.enter_context(peer_process(work, environment)) for _ in range(WORKERS)]
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        stack.enter_context(_process(f"{peer.send} {orders} {case.clients}", environment))
+        stack.enter_context(peer_process(f"{peer.send} {orders} {case.clients}", environment))
         meter = CpuMeter({"all": pids})
         seconds = _wait_until_closed(monitor, orders)
         cpu_ms = meter.used()["all"] / orders * 1000
@@ -194,7 +194,7 @@ def _directory(stack: ExitStack) -> Path:
 
 
 @contextmanager
-def _rabbitmq() -> Iterator[Server]:
+def rabbitmq_server() -> Iterator[Server]:
     script = find_server_script()
     assert script is not None
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
@@ -223,7 +223,7 @@ def _url(dsn: str, database: str) -> str:
 
 
 @contextmanager
-def _process(command: str, environment: Mapping[str, str]) -> Iterator[int]:
+def peer_process(command: str, environment: Mapping[str, str]) -> Iterator[int]:
     """Start a worker or client, wait until it prints `ready`, and yield its process ID."""
     arguments = [str(peer_python()), "-m", *command.split()]
     process = subprocess.Popen(arguments, env=environment, cwd=ROOT, stdout=subprocess.PIPE, text=True, process_group=0)
@@ -312,7 +312,7 @@ def main() -> None:
     if needs_temporal:
         print("        ", temporal_server.describe_server())
     measured = {}
-    with _rabbitmq() if needs_rabbitmq else nullcontext() as broker:
+    with rabbitmq_server() if needs_rabbitmq else nullcontext() as broker:
         for name in options.cases:
             case = CASES[name]
             if options.orders:

@@ -1,0 +1,1 @@
+"""Measure how several workers share a burst of slow calls, beside Celery."""
