@@ -206,6 +206,11 @@ class LocalBreakerState:
                     return
         raise BreakerOpen(breaker.dependency)
 
+    def held_permits(self) -> tuple[Permit, ...]:
+        """Return the permits of the probes that are pending or running."""
+        with self._lock:
+            return (*self._permits, *self._probing.values())
+
     def pop_probe_permit(self, job: Job) -> Permit | None:
         """Remove and return the permit that the job's call used, if any."""
         if not self._probing:

@@ -59,7 +59,10 @@ class Limits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Permit:
-    """Permission to make one probe call while the breaker is half-open."""
+    """Permission to make one probe call while the breaker is half-open.
+
+    The holder's copy expires at the call's time limit. The stored copy is a lease, which the holder renews until then.
+    """
 
     id: int
     holder: str
@@ -170,6 +173,13 @@ class ReturnGrants:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RenewPermits:
+    """A process still holds these permits, as they were granted to it."""
+
+    permits: tuple[Permit, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ProbeFinished:
     """A probe call finished."""
 
@@ -211,7 +221,7 @@ class Force:
     normal_rate: float = 0.0
 
 
-Input = Trip | RequestGrants | ReturnGrants | ProbeFinished | PassTurn | Pause | BacklogMeasured | Force
+Input = Trip | RequestGrants | ReturnGrants | RenewPermits | ProbeFinished | PassTurn | Pause | BacklogMeasured | Force
 
 # --- outputs ---
 

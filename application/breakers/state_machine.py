@@ -17,6 +17,7 @@ from orderwright.application.breakers.model import NEVER, Breaker, Limits, State
 
 CLOCK_MARGIN = 2.0  # a deadline beyond this multiple of its maximum means that the database clock was set back
 CLOCK_LAG_S = 10.0  # upper bound on how far a process's estimate of the database time lags
+PERMIT_LEASE = timedelta(seconds=30)  # the longest time for which a permit outlives its process
 
 StateAndOutputs = tuple[Breaker, tuple[model.Output, ...]]
 
@@ -28,7 +29,8 @@ def apply(breaker: Breaker, event: model.Input, now: datetime, limits: Limits) -
 
     - Every call needs permission unless the breaker is closed. Time and successful calls are enough to close it.
     - A half-open breaker allows `limits.permits` probes at a time. The first success starts the recovery. After a failure,
-      it issues no more permits, and reopens when the other probes have ended. The permit of a crashed process expires.
+      it issues no more permits, and reopens when the other probes have ended.
+    - A process renews its permits during long calls, so those of a stopped process expire within `PERMIT_LEASE`.
     - Recovery runs slightly above the normal call rate. If it takes much longer than the outage explains, that rate was
       measured during low traffic, so it doubles periodically. Too many failures reopen the breaker.
     - Rate limiting by the service moves a closed breaker to recovering.
@@ -48,6 +50,8 @@ def _dispatch(breaker: Breaker, event: model.Input, now: datetime, limits: Limit
             return _request_grants(breaker, event, now, limits)
         case model.ReturnGrants():
             return _return_grants(breaker, event), ()
+        case model.RenewPermits():
+            return _renew_permits(breaker, event, now), ()
         case model.ProbeFinished():
             return _record_probe(breaker, event, now, limits)
         case model.PassTurn():
@@ -123,8 +127,20 @@ def _issue_permits(breaker: Breaker, event: model.RequestGrants, now: datetime, 
         model.Permit(id=breaker.issued + number, holder=event.holder, expires_at=until)
         for number in range(1, count + 1)
     )
-    after = replace(breaker, permits=active + new_permits, issued=breaker.issued + count)
+    leases = tuple(_lease(permit, now) for permit in new_permits)
+    after = replace(breaker, permits=active + leases, issued=breaker.issued + count)
     return after, (model.Granted(count=count, permits=new_permits),)
+
+
+def _renew_permits(breaker: Breaker, event: model.RenewPermits, now: datetime) -> Breaker:
+    """Renew the leases that are more than half over. Renewing them earlier would cause a write on every refresh."""
+    due = {permit.id for permit in breaker.permits if permit.expires_at < now + PERMIT_LEASE / 2}
+    renewed = {permit.id: _lease(permit, now) for permit in event.permits if permit.id in due}
+    return replace(breaker, permits=tuple(renewed.get(permit.id, permit) for permit in breaker.permits))
+
+
+def _lease(permit: model.Permit, now: datetime) -> model.Permit:
+    return replace(permit, expires_at=min(permit.expires_at, now + PERMIT_LEASE))
 
 
 def _active_permits(breaker: Breaker, now: datetime, limits: Limits) -> tuple[model.Permit, ...]:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from orderwright.application.breakers.model import Limits, State
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
@@ -124,6 +125,52 @@ def test_half_open_admits_only_jobs_with_permits(fleet: Fleet) -> None:
         breakers.admit("payment", run(number))
     with pytest.raises(BreakerOpen):
         breakers.admit("payment", run(99))
+
+
+def start_slow_probes(fleet: Fleet) -> tuple[SharedBreakers, SharedBreakers]:
+    """Return a process that runs all probes, each with a time limit of 600 seconds, and another process."""
+    limits = Limits(slow_services={"payment": 600.0})
+    holder = fleet.process(limits=limits)
+    open_breaker(fleet, holder)
+    for number in range(half_open(fleet, holder)):
+        holder.admit("payment", run(number))
+    return holder, fleet.process(limits=limits)
+
+
+def grants_during(fleet: Fleet, seconds: int, *processes: SharedBreakers) -> int:
+    """Let these processes ask for grants every second, and return how many they get."""
+    granted = 0
+    for _ in range(seconds):
+        fleet.seconds += 1
+        for breakers in processes:
+            breakers.refresh()
+            granted += breakers.grant("payment", 10)
+    return granted
+
+
+@pytest.mark.parametrize("stops_after_s", [0, 200])
+@pytest.mark.parametrize("has_failed_probe", [False, True])
+def test_probes_resume_soon_after_their_process_stops(fleet: Fleet, stops_after_s: int, has_failed_probe: bool) -> None:
+    holder, other = start_slow_probes(fleet)
+    if has_failed_probe:
+        holder.report("payment", run(0), UNREACHABLE, 0.0)
+    assert grants_during(fleet, stops_after_s, holder, other) == 0
+    assert grants_during(fleet, 35, other) == LIMITS.permits
+
+
+def test_a_slow_probe_can_succeed_long_after_another_has_failed(fleet: Fleet) -> None:
+    holder, other = start_slow_probes(fleet)
+    holder.report("payment", run(0), UNREACHABLE, 0.0)
+    assert grants_during(fleet, 500, holder, other) == 0
+    holder.report("payment", run(1), None, 500.0)
+    assert fleet.state() is State.RECOVERING
+
+
+def test_a_process_renews_its_permits_with_few_writes_until_the_time_limit(fleet: Fleet) -> None:
+    holder, other = start_slow_probes(fleet)
+    assert grants_during(fleet, 599, holder, other) == 0
+    assert other.cached("payment").version < 50
+    assert grants_during(fleet, 2, holder, other) == LIMITS.permits
 
 
 def test_successful_probes_release_backlog_at_limited_rate(fleet: Fleet) -> None:
