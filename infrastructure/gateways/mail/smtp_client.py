@@ -26,11 +26,12 @@ from base64 import b64encode
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from select import POLLIN, poll
-from threading import BoundedSemaphore, Lock
+from threading import BoundedSemaphore, Condition
 from time import monotonic
 from typing import Literal
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, RateLimited, Transient, Unavailable
@@ -46,7 +47,8 @@ _INVALID_URL_MESSAGE = "the mail server URL must have the form smtps://user@host
 _SECURITY_BY_SCHEME: dict[str, Security] = {"smtps": "tls", "smtp": "starttls", "smtp+insecure": "none"}
 _PORTS: dict[Security, int] = {"tls": 465, "starttls": 587, "none": 25}
 
-KEEP_IDLE_S = 15.0
+KEEP_IDLE_S = 0.5
+"""An idle session is closed this soon, because it counts toward the server's connection limit for all workers."""
 CHECK_TIMEOUT_S = 10.0
 MAX_EMAILS_PER_CONNECTION = 50
 """Connections are recycled after this many emails, because servers enforce limits of their own."""
@@ -164,14 +166,15 @@ class Session:
 
 
 class SmtpPool:
-    """Thread-safe pool of at most `threads` SMTP sessions."""
+    """Thread-safe pool of at most `threads` SMTP sessions. One background thread closes the idle ones."""
 
     def __init__(self, server: MailServer, *, threads: int, deadline_s: float) -> None:
         self._server = server
         self._deadline_s = deadline_s
         self._slots = BoundedSemaphore(threads)
-        self._lock = Lock()
+        self._changed = Condition()
         self._idle: list[Session] = []
+        self._cleanup_thread: OwnThread | None = None
         self._closed = False
 
     def send(self, message: Message) -> Refused | None:
@@ -198,8 +201,9 @@ class SmtpPool:
 
     def close(self) -> None:
         """Close idle connections now, and active connections after their current email."""
-        with self._lock:
+        with self._changed:
             self._closed = True
+            self._changed.notify()
             idle, self._idle = self._idle, []
         for session in idle:
             session.close()
@@ -215,18 +219,33 @@ class SmtpPool:
 
     def _take_idle(self) -> Session | None:
         while True:
-            with self._lock:
+            with self._changed:
                 session = self._idle.pop() if self._idle else None
-            if session is None or (session.is_reusable and monotonic() - session.used_at < KEEP_IDLE_S):
+            if session is None or session.is_reusable:
                 return session
             session.close()
 
     def _release(self, session: Session, *, reusable: bool) -> None:
-        with self._lock:
+        with self._changed:
             if reusable and not self._closed and session.emails_sent < MAX_EMAILS_PER_CONNECTION:
                 self._idle.append(session)
+                self._changed.notify()
+                if self._cleanup_thread is None:
+                    self._cleanup_thread = OwnThread(target=self._close_idle_sessions, name="smtp-cleanup", daemon=True)
+                    self._cleanup_thread.start()
                 return
         session.close()
+
+    def _close_idle_sessions(self) -> None:
+        """Close each session that has been idle for `KEEP_IDLE_S`, oldest first, until the pool is closed."""
+        with self._changed:
+            while not self._closed:
+                if not self._idle:
+                    self._changed.wait()
+                elif (remaining_s := self._idle[0].used_at + KEEP_IDLE_S - monotonic()) > 0:
+                    self._changed.wait(remaining_s)
+                else:
+                    self._idle.pop(0).close()
 
 
 def open_session(server: MailServer, limit: Deadline) -> Session:

@@ -34,12 +34,21 @@ class SmtpServer:
         self.ehlo_hostnames: list[str] = []
         self.port = 0
         self.delay_s = 0.0  # between accepting an email and confirming it
+        self.peak_connections = 0
+        self._connections: set[smtp.SMTP] = set()
+
+    @property
+    def open_connections(self) -> int:
+        """The number of clients that have sent EHLO and are still connected."""
+        return sum(connection.transport is not None for connection in self._connections.copy())
 
     async def handle_EHLO(  # noqa: N802
         self, server: Any, session: Any, envelope: Any, hostname: str, responses: list[str]
     ) -> list[str]:
         session.host_name = hostname
         self.ehlo_hostnames.append(hostname)
+        self._connections.add(server)
+        self.peak_connections = max(self.peak_connections, self.open_connections)
         return responses
 
     async def handle_MAIL(self, server: Any, session: Any, envelope: Any, address: str, options: list[str]) -> str:  # noqa: N802

@@ -56,4 +56,4 @@ def test_slow_server_gets_one_copy_of_each_email_over_two_connections(tmp_path, 
         with sending_confirmations(tmp_path, database, mail, orders=6):
             await_that(lambda: len({message["Message-ID"] for message in mail.messages}) == 6)
         assert len(mail.messages) == 6
-        assert len(mail.ehlo_hostnames) <= 2
+        assert mail.peak_connections <= 2

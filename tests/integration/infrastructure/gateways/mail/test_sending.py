@@ -4,6 +4,7 @@ Each error must show whether the email may have been accepted.
 """
 
 import ssl
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -22,6 +23,7 @@ from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Un
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted
 from orderwright.domain.values import Address
+from orderwright.infrastructure.gateways.mail import smtp_client
 from orderwright.infrastructure.gateways.mail.message import compose, parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier, smtp_notifier
 from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
@@ -30,6 +32,7 @@ from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from tests.kit.servers.certificates import Certificates
 from tests.kit.servers.echo import echo_servers
 from tests.kit.servers.smtp import DROP, PASSWORD, SILENCE, USER, SmtpServer, smtp_server
+from tests.kit.waiting import await_that
 
 SENDER = "Tea & Söhne <orders@shop.example>"
 
@@ -63,7 +66,8 @@ def smtp() -> Iterator[SmtpServer]:
 
 
 @pytest.fixture
-def mail(smtp: SmtpServer) -> Iterator[SmtpNotifier]:
+def mail(smtp: SmtpServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[SmtpNotifier]:
+    monkeypatch.setattr(smtp_client, "KEEP_IDLE_S", 3600.0)  # a slow machine must not cause more connections
     smtp.messages.clear()
     smtp.recipients.clear()
     smtp.ehlo_hostnames.clear()
@@ -119,6 +123,17 @@ def test_connections_are_bounded(smtp: SmtpServer, mail: SmtpNotifier) -> None:
         responses = list(callers.map(mail.notify, [email_request(key=f"o-{number}") for number in range(24)]))
     assert len({response.message_id for response in responses if isinstance(response, CustomerNotified)}) == 24
     assert len(smtp.ehlo_hostnames) <= 2
+
+
+def test_one_thread_closes_idle_connections_and_ends_with_the_pool() -> None:
+    earlier = set(threading.enumerate())
+    with smtp_server() as smtp, closing(notifier(smtp)) as mail, ThreadPoolExecutor(2) as callers:
+        for _ in range(2):
+            list(callers.map(mail.notify, [email_request()] * 4))
+            await_that(lambda: smtp.open_connections == 0)
+        assert len(smtp.messages) == 8
+        [cleanup] = [thread for thread in set(threading.enumerate()) - earlier if thread.name == "smtp-cleanup"]
+    await_that(lambda: not cleanup.is_alive())
 
 
 def test_line_with_a_single_dot_is_escaped(smtp: SmtpServer) -> None:
