@@ -35,8 +35,10 @@ def set_up_django() -> None:
             log.warning("cannot set up Django from DJANGO_SETTINGS_MODULE", reason=describe_import_error(error))
 
 
-def close_old_connections() -> None:
+def close_old_connections(*, keep_persistent: bool = True) -> None:
     """Close this thread's broken and expired connections, as Django does before and after each request.
+
+    Without `keep_persistent`, also close those that `CONN_MAX_AGE` would keep.
 
     A connection with an open transaction stays open, because the transaction belongs to the caller, such as a test.
     """
@@ -47,8 +49,12 @@ def close_old_connections() -> None:
     with suppress(Exception):  # a cleanup must not replace the call's result; the next query reports the problem
         for connection in connections.all(initialized_only=True):
             has_manual_transaction = not connection.autocommit and not connection.errors_occurred
-            if not connection.in_atomic_block and not has_manual_transaction:
+            if connection.in_atomic_block or has_manual_transaction:
+                continue
+            if keep_persistent:
                 connection.close_if_unusable_or_obsolete()
+            else:
+                connection.close()
 
 
 @asynccontextmanager

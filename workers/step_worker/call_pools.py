@@ -18,9 +18,13 @@ from orderwright.application.concurrency.greenlets import GreenletScheduler
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.ports.health_queries import LimitCause
+from orderwright.application.user_calls.django_support import close_old_connections
 from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison, RateLimited
 from orderwright.domain.outside import Answer
 from orderwright.workers.step_worker.adaptive_limit import MAX_PAUSE_S, AdaptiveLimit
+
+IDLE_AFTER_S = 0.5
+"""A thread is idle after this long without a call. Even a busy step's queue is briefly empty between two batches."""
 
 
 class QueuedCall(Struct, frozen=True, kw_only=True):
@@ -174,10 +178,11 @@ class ThreadCallPool(CallPool):
     def next_for(self, caller: Caller) -> QueuedCall | None:
         """Block until a call is available or the caller must exit."""
         while not caller.is_abandoned and not self._retire_if_surplus(caller):
-            if (queued := self._queue.get()) is not None:
+            if (queued := self._wait_for_call()) is not None:
                 return queued
             if self._is_drained():
                 break
+        close_old_connections(keep_persistent=False)
         return None
 
     def resize(self, size: int) -> None:
@@ -196,6 +201,13 @@ class ThreadCallPool(CallPool):
 
     def _spawn(self, caller: Caller) -> None:
         OwnThread(target=self._work, args=(self, caller), name=self.dependency, daemon=True).start()
+
+    def _wait_for_call(self) -> QueuedCall | None:
+        """Close Django's connections once idle. The threads take turns, so each would keep one even at low traffic."""
+        with suppress(Empty):
+            return self._queue.get(timeout=IDLE_AFTER_S)
+        close_old_connections(keep_persistent=False)
+        return self._queue.get()
 
     def _retire_if_surplus(self, caller: Caller) -> bool:
         with self._lock:

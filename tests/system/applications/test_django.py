@@ -101,6 +101,11 @@ DISCONNECT = (
     "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity "
     "WHERE application_name = 'django' AND datname = current_database()"
 )
+CONNECTIONS = "SELECT pid FROM pg_stat_activity WHERE application_name = 'django' AND datname = current_database()"
+NEVER_IDLE = """
+from orderwright.workers.step_worker import call_pools
+call_pools.IDLE_AFTER_S = 3600
+"""
 SUBSCRIBER = f"""
 import django, psycopg
 django.setup()
@@ -193,7 +198,17 @@ def test_django_structlog_prints_each_line_once_and_sentry_gets_each_exception(
     assert reported == [("customer@example.com", "A-1", "erp")] * 3
 
 
-def test_steps_survive_a_cancellation_and_closed_connections(shop, program, database, broker, settings):
+def test_an_idle_worker_keeps_no_connections(shop, program, database, settings, tmp_path):
+    (tmp_path / "store/steps.py").write_text(STEPS.replace(", concurrency=1", ""))
+    with program.running("worker", **settings), Client.connect(database) as client:
+        for number in range(1, 4):
+            client.submit(order_document(f"A-{number}"))
+            await_that(lambda expected=2 * number: len(calls(shop)) == expected)
+            await_that(lambda: not shop.execute(CONNECTIONS).fetchall())
+
+
+def test_steps_survive_a_cancellation_and_closed_connections(shop, program, database, broker, settings, tmp_path):
+    (tmp_path / "store/steps.py").write_text(STEPS + NEVER_IDLE)  # a busy thread keeps its connection
     with program.running("worker", **settings) as worker, Client.connect(database) as client:
         client.submit_many([order_document("exempt"), order_document("failing", email="customer@example.com")])
         worker.await_output("in record_async")
