@@ -1,12 +1,13 @@
 """Draw docs/pictures/benchmarks.svg from the saved results, and print its figures and their ratios.
 
-These commands measure the results again:
+It also updates the manual's tables of `benchmarks.fleet`. These commands measure the results again:
 
     python -m benchmarks.peers --save benchmarks/results/peers.json
+    python -m benchmarks.fleet --rounds 3 --save benchmarks/results/fleet.json
     python -m benchmarks.replay --orders 100000 --parts custom loop --save benchmarks/results/replay.json
     python -m benchmarks.replay --save benchmarks/results/replay-runner.json
 
-Both panels show rates on a linear axis from zero, so a longer bar is always better. The picture has its own background,
+All panels show rates on a linear axis from zero, so a longer bar is always better. The picture has its own background,
 which keeps it legible on light and dark pages. A printed ratio is the median of the ratios within each round.
 """
 
@@ -19,6 +20,7 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
+from benchmarks.fleet.tables import updated_pages
 from benchmarks.result_tables import median_and_range, ratios
 from benchmarks.saved_results import SavedResults, load_results
 
@@ -34,6 +36,12 @@ THROUGHPUT_SYSTEMS = {
     "orderwright run": "Orderwright, one process",
     "celery-gevent": "Celery on RabbitMQ",
     "dbos-steps": "DBOS",
+}
+FLEET_CASES = {"2-workers": "2 workers", "8-workers": "8 workers", "24-workers": "24 workers"}
+FLEET_SYSTEMS = {
+    "orderwright-pgmq": "Orderwright on PGMQ",
+    "orderwright-rabbitmq": "Orderwright on RabbitMQ",
+    "celery": "Celery on RabbitMQ, only the call",
 }
 REPLAY_PEERS = {"replay.json": "bulk_loop", "replay-runner.json": "runner"}  # the runner is too slow for the large log
 REPLAY_SYSTEMS = {
@@ -75,7 +83,7 @@ class Panel:
 
 
 def load_panels() -> list[Panel]:
-    return [_throughput(load_results(RESULTS / "peers.json")), _replay()]
+    return [_throughput(load_results(RESULTS / "peers.json")), _fleet(load_results(RESULTS / "fleet.json")), _replay()]
 
 
 def draw(panels: Sequence[Panel]) -> str:
@@ -107,6 +115,19 @@ def _throughput(results: SavedResults) -> Panel:
         ]
     note = "Orderwright {orderwright}, Celery {celery} and DBOS {dbos} call the same simulated services."
     return Panel(title="Throughput in orders per second", note=note.format_map(results.versions), groups=groups)
+
+
+def _fleet(results: SavedResults) -> Panel:
+    groups = {}
+    for case, workers in FLEET_CASES.items():
+        systems = results.cases[case]
+        orders = systems["celery"][0]["orders"]
+        groups[f"{workers}, {orders:.0f} orders at once"] = [
+            Bar(label, [run["orders"] / run["seconds"] for run in systems[name]])
+            for name, label in FLEET_SYSTEMS.items()
+        ]
+    note = "A call takes 3 s, and a worker makes 16 at a time. Only Orderwright also runs the order workflow."
+    return Panel(title="Slow calls per second with several workers", note=note, groups=groups)
 
 
 def _replay() -> Panel:
@@ -200,6 +221,8 @@ def main() -> None:
     ).parse_args()
     panels = load_panels()
     PICTURE.write_text(draw(panels), encoding="utf-8")
+    for path, text in updated_pages(load_results(RESULTS / "fleet.json")).items():
+        path.write_text(text, encoding="utf-8")
     for panel in panels:
         print(*summarize(panel), sep="\n")
 

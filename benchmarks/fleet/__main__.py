@@ -10,7 +10,7 @@ such a worker's registration to the start of its first call. It is absent if one
 
 Only Orderwright has these figures:
 
-- `closed_s`: the time from the first stored order to the last closed order.
+- `closed_s`: the time until the last order is closed.
 - `connections`: the highest of five samples per second, for all processes and the client.
 - `statements_per_order`: from pg_stat_statements, including BEGIN and COMMIT, without the benchmark's own queries.
 - `single_order_*`: after the burst, ten orders without the slow step arrive one at a time. These are the reads of PGMQ
@@ -34,7 +34,7 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.commit_comparison import ROOT, copy_of
-from benchmarks.deployed import CLOSED_ORDERS, CONNECTIONS, IS_IDLE, TIMEOUT_S, Deployment, Pipeline, deploy
+from benchmarks.deployed import CONNECTIONS, IS_IDLE, TIMEOUT_S, Deployment, Pipeline, deploy
 from benchmarks.fleet.slow_call import Call, read_calls
 from benchmarks.fleet.with_orderwright import SINGLE_PREFIX
 from benchmarks.flow import fresh_database
@@ -61,6 +61,7 @@ POSTGRES_SETTINGS = {"max_connections": "400", "shared_preload_libraries": "pg_s
 STATEMENTS = """
     SELECT coalesce(sum(calls), 0)::float, coalesce(sum(calls) FILTER (WHERE strpos(query, 'pgmq.read(') > 0), 0)::float
     FROM pg_stat_statements"""
+CLOSED_ORDERS = "SELECT count(*), extract(epoch FROM max(recorded_at))::float FROM events WHERE type = 'OrderClosed'"
 REGISTERED_AT = "SELECT extract(epoch FROM min(started_at))::float FROM holders WHERE name LIKE %s"
 ORDER_MS = "SELECT 1000 * extract(epoch FROM max(recorded_at) - min(recorded_at))::float FROM events WHERE stream = %s"
 
@@ -112,14 +113,14 @@ def measure_orderwright(case: Case, *, rabbitmq: bool, checkout: Path = ROOT) ->
         connections += [pipeline.row(CONNECTIONS)[0] for _ in _poll(calls_file, until=case.orders)]
         pipeline.wait_until(IS_IDLE)
         statements, _ = pipeline.row(STATEMENTS)
-        closed, closed_s = pipeline.row(CLOSED_ORDERS)
+        closed, closed_at = pipeline.row(CLOSED_ORDERS)
         assert closed == case.orders, f"{closed} of {case.orders} orders are closed"
         workers = pipeline.pids("worker")
         registered = {pid: pipeline.row(REGISTERED_AT, f"worker@%:{pid}")[0] for pid in late}
         result = summarize(case, calls=read_calls(calls_file), started=started, workers=workers, late=registered)
         figures = {
             **result.figures,
-            "closed_s": closed_s,
+            "closed_s": closed_at - started,
             "connections": max(connections),
             "statements_per_order": statements / case.orders,
             "worker_peak_mb": max(map(peak_mb, workers)),

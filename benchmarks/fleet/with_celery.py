@@ -7,7 +7,7 @@ Durability matches Orderwright: a durable queue and messages, publisher confirms
 import os
 import sys
 
-from celery import Celery, signals
+from celery import Celery, signals  # type: ignore[import-untyped]
 
 from benchmarks.fleet.slow_call import call_service
 from benchmarks.peers.job import submit_all
@@ -27,7 +27,7 @@ app.conf.update(
 task = app.task(call_service, name="call_service")
 
 
-@signals.worker_ready.connect
+@signals.worker_ready.connect  # type: ignore[untyped-decorator]
 def print_ready(**_: object) -> None:
     print("ready", flush=True)
 
