@@ -214,7 +214,7 @@ services:
 
   postgres:
     image: ${POSTGRES_IMAGE:-postgres:17} # the default stays 17, so that existing volumes open
-    command: [postgres, -c, max_connections=200, -c, shared_buffers=256MB, -c, max_locks_per_transaction=256]
+    command: [postgres, -c, max_connections=250, -c, shared_buffers=256MB, -c, max_locks_per_transaction=256]
     ports: ["127.0.0.1:${POSTGRES_HOST_PORT:-}:5432"] # by default, Docker picks a free port
     environment:
       POSTGRES_USER: orderwright

@@ -36,7 +36,7 @@ bootstrap:
         fsync: "on"
         full_page_writes: "on"
         synchronous_commit: "on"
-        max_connections: 200
+        max_connections: 500
         max_locks_per_transaction: 256
         max_wal_size: 2GB
         max_slot_wal_keep_size: 10GB

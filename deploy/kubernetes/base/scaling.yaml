@@ -1,6 +1,7 @@
 # Worker autoscaling with KEDA. Without KEDA, omit this file and set the worker's `replicas`.
 # orderwright_load(step) counts due and running jobs; the scaler's role needs only EXECUTE on it.
-# The target of 500 is half of a worker's capacity (in_flight).
+# The target is the number of three-second calls that a worker's 16 threads finish in 15 seconds.
+# To choose your own target and maximum, see docs/operations/scaling.md.
 # The minimum is two workers; with none, due retries would wait for KEDA's next poll.
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
@@ -19,8 +20,6 @@ metadata:
 spec:
   scaleTargetRef:
     name: orderwright-worker
-  pollingInterval: 15
-  cooldownPeriod: 300
   minReplicaCount: 2
   maxReplicaCount: 20
   fallback:
@@ -32,5 +31,5 @@ spec:
         name: orderwright-scaler
       metadata:
         query: SELECT orderwright_load()
-        targetQueryValue: "500"
+        targetQueryValue: "80"
         activationTargetQueryValue: "0"
