@@ -12,7 +12,7 @@ from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
-from orderwright.application.ports.health_queries import LimitCause, SaturatedService, Stall
+from orderwright.application.ports.health_queries import SATURATED_WAIT_S, LimitCause, SaturatedService, Stall
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.projections.query_interface import ProjectionStatus, Rate, ReadModels
 from orderwright.application.settings.runtime_settings import EffectiveSettings
@@ -121,7 +121,7 @@ def find_bottleneck(
     for step in backlog:
         if restriction := _restriction(step, breakers, live):
             return restriction
-    slowest = max(saturated, key=lambda report: report.wait_s, default=None)
+    slowest = _slowest_service(steps, saturated)
     if slowest and slowest.cause != "worker":
         limit = sum(report.limit for report in saturated if report.service == slowest.service)
         reason, fix = _CAUSES[slowest.cause]
@@ -139,6 +139,17 @@ def examine_bottleneck(bottleneck: Bottleneck | None) -> list[Finding]:
     """Report the bottleneck. It is not a warning, because every busy pipeline has one."""
     why = f"{bottleneck.why}; {bottleneck.fix}" if bottleneck else "none"
     return [Finding.ok("bottleneck", why)]
+
+
+def _slowest_service(steps: Sequence[StepQueueStats], saturated: Sequence[SaturatedService]) -> SaturatedService | None:
+    """Return the report of the service whose jobs wait longest, first in the job queue and then in a worker."""
+    queue_waits = [step.waits_by_service(DEPENDENCY.get(step.step, "")) for step in steps]
+
+    def wait_s(report: SaturatedService) -> float:
+        return report.wait_s + max((waits.get(report.service, 0.0) for waits in queue_waits), default=0.0)
+
+    delayed = [report for report in saturated if wait_s(report) >= SATURATED_WAIT_S or report.cause == "rejections"]
+    return max(delayed, key=wait_s, default=None)
 
 
 def _restriction(step: StepQueueStats, breakers: Sequence[BreakerView], live: EffectiveSettings) -> Bottleneck | None:

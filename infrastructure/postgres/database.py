@@ -114,12 +114,14 @@ def configure_session(connection: Connection, session: Mapping[str, str], *, pri
             postgres_failover.register_connection(connection, primary_dsn)
 
 
-def fetch_all(connection: Connection, statement: bytes, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
+def fetch_all(
+    connection: Connection, statement: bytes, arguments: Mapping[str, Any], *, prepare: bool | None = None
+) -> list[tuple[Any, ...]]:
     """Run a statement that every order needs. It keeps its cursor, so that psycopg sets up its adapters only once."""
     cursors = connection.__dict__.setdefault("cursors", {})
     if statement not in cursors:
         cursors[statement] = connection.cursor(binary=True)
-    rows: list[tuple[Any, ...]] = cursors[statement].execute(statement, arguments).fetchall()
+    rows: list[tuple[Any, ...]] = cursors[statement].execute(statement, arguments, prepare=prepare).fetchall()
     if len(rows) > _MAX_KEPT_ROWS:  # a cursor holds its last result in memory
         cursors.pop(statement).close()
     return rows

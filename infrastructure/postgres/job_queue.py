@@ -47,7 +47,8 @@ class PostgresJobQueue:
         self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
     ) -> Sequence[Job]:
         arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
-        return self._claim("claim_oldest", arguments | {"untried": untried})
+        # A plan that was cached for an empty queue would scan a sudden backlog once per job.
+        return self._claim("claim_oldest", arguments | {"untried": untried}, prepare=False)
 
     def claim_new_orders(
         self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
@@ -184,9 +185,9 @@ class PostgresJobQueue:
             return 0
         return self._database.execute(_SQL["requeue_orphans"], {"holders": dead_owners})
 
-    def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:
+    def _claim(self, name: str, arguments: dict[str, Any], *, prepare: bool | None = None) -> list[Job]:
         with self._database.connection() as connection:
-            rows = fetch_all(connection, _SQL[name], arguments)
+            rows = fetch_all(connection, _SQL[name], arguments, prepare=prepare)
         if rows:
             self._sync_clock(rows[0][9])
         return [Job(_key(row[:4]), *row[4:9]) for row in rows]

@@ -3,7 +3,7 @@
 This module also keeps a queue of pending work for each order: jobs to start and service responses to process.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 
@@ -24,6 +24,7 @@ class ClaimedJobs:
     `needs_resync` is true if the store may have assigned jobs to the worker that are not tracked here.
     `jobs_by_service` counts the tracked jobs of each external service.
     `routine_orders` are the orders that the worker took up at a later step than `FIRST_STEP`.
+    `postponed` has each service's unclaimed jobs of new orders, oldest first (see `bulkhead.py`).
     `calling` has the epoch of each unfinished call of `EXCLUSIVE_STEPS`, and `overdue` those past their time limit.
     Both outlast a lost lease, as the calls do.
     """
@@ -32,6 +33,7 @@ class ClaimedJobs:
         self.held: dict[JobKey, Job] = {}
         self.jobs_by_service: Counter[str] = Counter()
         self.routine_orders: set[str] = set()
+        self.postponed: defaultdict[str, dict[JobKey, None]] = defaultdict(dict)
         self.waiting: dict[str, Inputs] = {}
         self.conflicts: Counter[str] = Counter()
         self.needs_resync = False
@@ -62,7 +64,12 @@ class ClaimedJobs:
 
     def add_claimed(self, jobs: Sequence[Job]) -> None:
         """Begin jobs from the job queue. An order that is already in progress stays new or routine."""
-        resumed = {job.key.order_id for job in jobs} - {job.key.order_id for job in jobs if job.key.step is FIRST_STEP}
+        resumed = {job.key.order_id for job in jobs}
+        for job in jobs:
+            postponed = self.postponed[dependency_of(job)]
+            if job.key.step is FIRST_STEP or job.key in postponed:
+                resumed.discard(job.key.order_id)
+                postponed.pop(job.key, None)
         if resumed:
             self.routine_orders |= resumed - {key.order_id for key in self.held}
         self.begin(jobs)

@@ -1,5 +1,6 @@
 """Defines a step worker's settings and the counters that track its activity. A step worker executes order jobs."""
 
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -10,6 +11,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 
 DEFAULT_THREADS = 16
+UNLIMITED = sys.maxsize
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

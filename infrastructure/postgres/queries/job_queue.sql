@@ -9,17 +9,39 @@ WHERE NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at
 
 -- name: claim_oldest
 -- `ahead` bounds the index scan: it is the furthest in the future that a due job's next wake-up can be.
+-- Jobs start by due time, and those of one commit as their orders were accepted, which decides who gets scarce stock.
+-- The index has only the wake-up time, which the relay keeps changing, so the query sorts a bounded number of jobs.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
-    FROM step_runs r
-    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()
-      AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
-      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
-      AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
-      AND NOT (%(untried)s AND job_has_failed(r.failed_at, r.last_error))
-    ORDER BY r.wake_at
+    FROM (
+        SELECT by_due_time.*,
+            (SELECT e.position FROM events e WHERE e.stream = 'order-' || by_due_time.order_id AND e.version = 1)
+                AS accepted
+        FROM (
+            SELECT *
+            FROM (
+                SELECT r.order_id, r.step, r.part, r.ordinal, r.due_at
+                FROM step_runs r
+                WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s
+                  AND r.due_at <= clock_timestamp() AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+                  AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+                  AND NOT (%(untried)s AND job_has_failed(r.failed_at, r.last_error))
+                ORDER BY r.wake_at
+                LIMIT %(limit)s + 1000
+            ) AS candidates
+            ORDER BY due_at
+        ) AS by_due_time
+        ORDER BY due_at, accepted
+    ) AS waiting
+    CROSS JOIN LATERAL (
+        SELECT r.order_id, r.step, r.part, r.ordinal
+        FROM step_runs r
+        WHERE (r.order_id, r.step, r.part, r.ordinal) = (waiting.order_id, waiting.step, waiting.part, waiting.ordinal)
+          AND r.state NOT IN ('running', 'dead') AND r.due_at = waiting.due_at -- see claim_runs
+        FOR UPDATE SKIP LOCKED
+    ) AS r
+    WHERE NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
     LIMIT %(limit)s
-    FOR UPDATE SKIP LOCKED
 )
 UPDATE step_runs r
 SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = nextval('epochs'),

@@ -78,6 +78,18 @@ class PoisonJobContract(WorkerFixtures):
         assert {run.key.order_id for run in store.claim_oldest(2, [Step.LABEL], holder)} == {"o1", "o2"}
         assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder)} == {"o3", "o4"}
 
+    def test_jobs_keep_their_sequence_after_a_repeated_wakeup(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        for order_id in ("o3", "o1", "o2"):
+            place(store, run_key(order_id))
+        enqueue(store, *(run_key(order_id, Step.CUSTOM) for order_id in ("o1", "o2", "o3")))
+        advance(HOUR)
+        assert len(store.take_due_wakeups(9, [Step.CUSTOM])) == 3
+        place(store, run_key("o0", Step.CUSTOM))
+        claimed = [job.key.order_id for _ in range(5) for job in store.claim_oldest(1, [Step.CUSTOM], holder)]
+        assert claimed == ["o3", "o1", "o2", "o0"]
+
     def test_probes_are_the_newest_jobs_that_have_not_failed(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:

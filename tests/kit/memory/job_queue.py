@@ -35,13 +35,6 @@ class MemoryJobQueue:
             rows = [row for order_id in dict.fromkeys(order_ids) for row in self._work.rows(order_id)]
             return self._claim(self._work.due(rows, steps), holder)
 
-    def claim_oldest(
-        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
-    ) -> Sequence[Job]:
-        with self._changes.atomic():
-            rows = self._work.untried(steps) if untried else self._work.due(self._work.rows(), steps)
-            return self._claim(sorted(rows, key=lambda row: row.wake_at)[:limit], holder)
-
     def has_jobs_due_before(self, steps: Sequence[Step], time: datetime) -> bool:
         with self._changes.atomic():
             return any(row.due_at < time for row in self._work.due(self._work.rows(), steps))

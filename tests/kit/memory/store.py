@@ -66,6 +66,18 @@ class MemoryStore(MemoryJobQueue):
         with self._changes.atomic():
             return self._log.read(streams)
 
+    def claim_oldest(
+        self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, untried: bool = False
+    ) -> Sequence[Job]:
+        with self._changes.atomic():
+            rows = self._work.untried(steps) if untried else self._work.due(self._work.rows(), steps)
+            rows.sort(key=lambda row: (row.due_at, self._accepted_position(row.key.order_id)))
+            return self._claim(rows[:limit], holder)
+
+    def _accepted_position(self, order_id: str) -> float:
+        events = self._log.read({order_stream(order_id): 0})
+        return events[0].position if events else float("inf")
+
     def claim_new_orders(
         self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
     ) -> Sequence[Job]:

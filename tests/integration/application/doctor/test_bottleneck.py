@@ -37,6 +37,8 @@ def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
         ({"state": State.RECOVERING}, "recovering"),
         ({"saturated": [SaturatedService("risk", 5, 1.0, "latency"), CARRIER, CARRIER]}, "32, and the call_threads"),
         ({"saturated": [CARRIER._replace(cause="worker")]}, "the workers"),
+        ({"saturated": [CARRIER, SaturatedService("payment", 16, 0.0, "ceiling")]}, "the payment service"),
+        ({"saturated": [SaturatedService("risk", 16, 0.1, "growing")]}, "the workers"),
     ],
 )
 def test_a_backlog_is_attributed_to_its_cause(situation, expected):

@@ -88,7 +88,7 @@ def claim(number: int) -> tuple[str, Mapping[str, Any]]:
     }
 
 
-def claim_oldest(_: int) -> tuple[str, Mapping[str, Any]]:
+def claim_oldest() -> tuple[str, Mapping[str, Any]]:
     return "claim_oldest", {
         "limit": 1,
         "steps": list(Step),
@@ -100,9 +100,7 @@ def claim_oldest(_: int) -> tuple[str, Mapping[str, Any]]:
     }
 
 
-@pytest.mark.parametrize(
-    "statement", [read_streams, read_orders, read_imported, enqueue_run, complete_run, claim, claim_oldest]
-)
+@pytest.mark.parametrize("statement", [read_streams, read_orders, read_imported, enqueue_run, complete_run, claim])
 def test_blocks_read_do_not_grow_with_table_size(
     connection: Connection, statement: Callable[[int], tuple[str, Mapping[str, Any]]]
 ) -> None:
@@ -115,3 +113,13 @@ def test_blocks_read_do_not_grow_with_table_size(
     for grow in GROW:
         connection.execute(grow, {"others": FILLER_ROWS})
     assert blocks(connection, *statement(USES_UNTIL_PLAN_IS_CACHED)) < 2 * before + 50
+
+
+def test_claim_oldest_reads_a_bounded_part_of_the_backlog(connection: Connection) -> None:
+    read = []
+    for others in (3000, 60_000):
+        with connection.transaction(force_rollback=True):
+            for grow in GROW:
+                connection.execute(grow, {"others": others})
+            read.append(blocks(connection, *claim_oldest()))
+    assert read[1] < 2 * read[0]

@@ -24,7 +24,7 @@ from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claims
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox, WakeUp
-from orderwright.workers.step_worker.settings import Counters, WorkerSettings
+from orderwright.workers.step_worker.settings import UNLIMITED, Counters, WorkerSettings
 from tests.kit.contracts.store_helpers import place, settle
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore
@@ -74,6 +74,8 @@ class Worker:
         self.seconds = 0.0
         self.backlogged: set[str] = set()
         self.concurrency: dict[str, int] = {}
+        self.prefetch_limit = UNLIMITED
+        self.sent = []
         self.clock = Clock()
         self.store = MemoryStore(self.clock)
         self.in_flight = ClaimedJobs()
@@ -84,7 +86,8 @@ class Worker:
         deps = Dependencies(
             store=self.store,
             calls=NoCalls(),
-            send_wakeups=lambda _: None,
+            send_wakeups=self.sent.extend,
+            prefetch_limit=lambda _service: self.prefetch_limit,
             mailbox=Mailbox(),
             lease=lease,
             breakers=self.breakers,
@@ -186,6 +189,21 @@ def test_claims_stop_at_the_job_limit_of_a_service(worker: Worker) -> None:
     worker.concurrency["carrier"] = 5
     worker.want(Step.LABEL, 100)
     assert worker.poll(50) == {"label": 10}
+
+
+def test_a_worker_takes_no_grants_for_calls_that_it_cannot_start_soon(worker: Worker) -> None:
+    worker.prefetch_limit = 16
+    worker.want(Step.CAPTURE, 100)
+    assert worker.poll(10) == {"capture": 16}
+
+
+def test_a_full_worker_forwards_wakeups_only_until_the_others_have_swept(worker: Worker) -> None:
+    worker.prefetch_limit = 16
+    worker.want(Step.LABEL, 17)
+    for _ in range(2):
+        worker.claims.add_wakeup(WakeUp(["label-016"], lambda: None, steps=[Step.LABEL]))
+        worker.poll(25)
+        assert worker.sent == [(Step.LABEL, "label-016")]
 
 
 def test_stale_wakeup_is_acknowledged_and_job_stays_ready() -> None:
