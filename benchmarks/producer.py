@@ -1,6 +1,7 @@
 """Compare a program that submits through the database with the same program in another commit.
 
 - `1`, `8` and `64` are the client threads in the workload of `benchmarks.peers`, with separate processes.
+- `300ms` has eight clients and services that take 300 ms, and `step` has eight clients and an instant custom step.
 - `lone` is the median time from `Client.submit` until `wait_for` returns the authorized order, in an idle pipeline.
 - `connect` counts the round trips of `Client.connect` and the first `submit`, with and without those of the logins.
 
@@ -31,8 +32,15 @@ from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.servers.hosted import hosted_server
 from tests.kit.servers.postgres import PostgresServer
 
-ORDERS_BY_CLIENTS = {"1": 500, "8": 1500, "64": 1500}
-CASES = (*ORDERS_BY_CLIENTS, "lone", "connect")
+WORKLOADS = {
+    "1": Case(clients=1, latency_ms=0, peer_orders=0, our_orders=500),
+    "8": Case(clients=8, latency_ms=0, peer_orders=0, our_orders=1500),
+    "64": Case(clients=64, latency_ms=0, peer_orders=0, our_orders=1500),
+    "300ms": Case(clients=8, latency_ms=300, peer_orders=0, our_orders=2400),
+    "step": Case(clients=8, latency_ms=0, peer_orders=0, our_orders=1500),
+}
+CASES = (*WORKLOADS, "lone", "connect")
+INSTANT_STEP = {"ORDERWRIGHT_CUSTOM_STEPS": "benchmarks.worker:INSTANT"}
 LONE_ORDERS = 11
 IDLE_S = 0.4
 
@@ -44,9 +52,8 @@ def measure(case: str) -> None:
     elif case == "connect":
         figures = _round_trips()
     else:
-        workload = Case(clients=int(case), latency_ms=0, peer_orders=0, our_orders=ORDERS_BY_CLIENTS[case])
-        result = measure_orderwright(workload, PROCESSES)
-        figures = {"orders/s": result.per_s, "CPU ms per order": result.cpu_ms}
+        result = measure_orderwright(WORKLOADS[case], PROCESSES, **(INSTANT_STEP if case == "step" else {}))
+        figures = {"orders/s": result.per_s, "CPU ms per order": result.cpu_ms, "a worker's MB": result.worker_mb}
     print(json.dumps(figures))
 
 
@@ -83,7 +90,7 @@ def _round_trips() -> dict[str, float]:
 
 def _measure_in(checkout: Path, case: str) -> dict[str, float]:
     """Run this benchmark in a new process that imports Orderwright from the checkout, as its children do."""
-    environment = os.environ | {"PYTHONPATH": str(checkout / "src"), "PYTHONDONTWRITEBYTECODE": ""}
+    environment = os.environ | {"PYTHONPATH": f"{checkout / 'src'}{os.pathsep}{ROOT}", "PYTHONDONTWRITEBYTECODE": ""}
     command = [sys.executable, "-c", f"from benchmarks.producer import measure; measure({case!r})"]
     return dict(json.loads(subprocess.check_output(command, env=environment, cwd=ROOT)))
 

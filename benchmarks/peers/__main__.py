@@ -95,12 +95,16 @@ class Server:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """The result of one run. `cpu_ms` is per order, for all processes except the client and the simulator."""
+    """The result of one run. `cpu_ms` is per order, for all processes except the client and the simulator.
+
+    Only Orderwright has `worker_mb`, the peak memory of its largest `worker` process.
+    """
 
     orders: int
     per_s: float
     cpu_ms: float
     calls: Sequence[Call]
+    worker_mb: float = 0.0
 
 
 CASES = {
@@ -119,10 +123,11 @@ PEERS = {
 FASTEST_PEERS = ("celery-gevent", "dbos-steps")
 
 
-def measure_orderwright(case: Case, processes: Sequence[Sequence[str]]) -> Result:
+def measure_orderwright(case: Case, processes: Sequence[Sequence[str]], **environment: str) -> Result:
     """Run Orderwright once on a fresh database. Fail unless it stored every label file."""
     orders = case.our_orders
-    with deploy(Deployment(orders=orders, latency_ms=case.latency_ms, processes=processes)) as pipeline:
+    deployment = Deployment(orders=orders, latency_ms=case.latency_ms, processes=processes, environment=environment)
+    with deploy(deployment) as pipeline:
         stock = pipeline.simulator.folder / "peer-stock.csv"
         stock.write_text("warehouse,sku,quantity\n" + "".join(f"MAIN,SKU{n},1000000\n" for n in range(SKUS)))
         pipeline.cli("stock", "receive", "--file", str(stock), "--delivery", "peers")
@@ -132,7 +137,8 @@ def measure_orderwright(case: Case, processes: Sequence[Sequence[str]]) -> Resul
             )
         calls = pipeline.simulator.rows(CALLS)
     cpu_ms = result.own_cpu_ms + result.cpu_ms["postgres"]
-    return Result(orders=orders, per_s=result.orders_per_s, cpu_ms=cpu_ms, calls=calls)
+    worker_mb = result.peak_mb.get("worker", 0.0)
+    return Result(orders=orders, per_s=result.orders_per_s, cpu_ms=cpu_ms, calls=calls, worker_mb=worker_mb)
 
 
 def measure_peer(case: Case, peer: Peer, server: Server | None) -> Result:
