@@ -11,8 +11,8 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 
 PoolerStatus = Literal["none", "passed by", "in the way"]
 LimitCause = Literal["setting", "ceiling", "growing", "latency", "rejections", "failures", "worker"]
-SATURATED_WAIT_S = 1.0  # a service whose calls start sooner is not a bottleneck
 """The reason why a concurrency limit is not higher."""
+SATURATED_WAIT_S = 1.0  # a service whose calls start sooner is not a bottleneck
 FaultCause = Literal[
     "unreachable",
     "silent",

@@ -48,7 +48,8 @@ class PostgresJobQueue:
     ) -> Sequence[Job]:
         arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": WAKEUP_INTERVAL}
         # A plan that was cached for an empty queue would scan a sudden backlog once per job.
-        return self._claim("claim_oldest", arguments | {"untried": untried}, prepare=False)
+        rows = self._claim_rows("claim_oldest", arguments | {"untried": untried}, prepare=False)
+        return [Job(_key(row[:4]), *row[4:9])._replace(order_age_s=row[10]) for row in rows]
 
     def claim_new_orders(
         self, limit: int, steps: Sequence[Step], holder: LeaseOwner, *, max_age: timedelta
@@ -185,12 +186,17 @@ class PostgresJobQueue:
             return 0
         return self._database.execute(_SQL["requeue_orphans"], {"holders": dead_owners})
 
-    def _claim(self, name: str, arguments: dict[str, Any], *, prepare: bool | None = None) -> list[Job]:
+    def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:
+        return [Job(_key(row[:4]), *row[4:9]) for row in self._claim_rows(name, arguments)]
+
+    def _claim_rows(
+        self, name: str, arguments: dict[str, Any], *, prepare: bool | None = None
+    ) -> list[tuple[Any, ...]]:
         with self._database.connection() as connection:
             rows = fetch_all(connection, _SQL[name], arguments, prepare=prepare)
         if rows:
             self._sync_clock(rows[0][9])
-        return [Job(_key(row[:4]), *row[4:9]) for row in rows]
+        return rows
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         return self._database.rows(_SQL[name], arguments)

@@ -5,6 +5,7 @@ This module also keeps a queue of pending work for each order: jobs to start and
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import timedelta
 from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
@@ -14,6 +15,10 @@ from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 FIRST_STEP = Step.RISK
 """The step with which a new order starts."""
+CHECKOUT_STEPS = frozenset({Step.RISK, Step.CUSTOM, Step.AUTHORIZE})
+"""The steps that a customer can await at the checkout."""
+CHECKOUT_WAIT = timedelta(seconds=10)
+"""An older order joins the backlog, because its customer no longer waits."""
 EXCLUSIVE_STEPS = frozenset({Step.CUSTOM, Step.UNDO})
 """These steps have no status lookup, so a job stays claimed until its call has ended, however long that takes."""
 
@@ -23,8 +28,8 @@ class ClaimedJobs:
 
     `needs_resync` is true if the store may have assigned jobs to the worker that are not tracked here.
     `jobs_by_service` counts the tracked jobs of each external service.
-    `routine_orders` are the orders that the worker took up at a later step than `FIRST_STEP`.
-    `postponed` has each service's unclaimed jobs of new orders, oldest first (see `bulkhead.py`).
+    `routine_orders` are the orders that the worker took up after their checkout (see `bulkhead.py`).
+    `postponed` has each service's unclaimed jobs of new orders, oldest first.
     `calling` has the epoch of each unfinished call of `EXCLUSIVE_STEPS`, and `overdue` those past their time limit.
     Both outlast a lost lease, as the calls do.
     """
@@ -67,7 +72,7 @@ class ClaimedJobs:
         resumed = {job.key.order_id for job in jobs}
         for job in jobs:
             postponed = self.postponed[dependency_of(job)]
-            if job.key.step is FIRST_STEP or job.key in postponed:
+            if job.key.step is FIRST_STEP or job.key in postponed or _is_awaited_at_checkout(job):
                 resumed.discard(job.key.order_id)
                 postponed.pop(job.key, None)
         if resumed:
@@ -165,3 +170,13 @@ class ClaimedJobs:
 
     def _inputs_of(self, job: Job) -> Inputs:
         return self.waiting.setdefault(job.key.order_id, Inputs())
+
+
+def is_checkout_job(key: JobKey) -> bool:
+    """Return whether the job can precede its order's allocation. A custom step for a parcel cannot."""
+    return key.step in CHECKOUT_STEPS and key.part == 0
+
+
+def _is_awaited_at_checkout(job: Job) -> bool:
+    is_recent = job.order_age_s is not None and job.order_age_s <= CHECKOUT_WAIT.total_seconds()
+    return is_recent and is_checkout_job(job.key) and job.failing_since is None

@@ -86,6 +86,7 @@ class Job(NamedTuple):
     that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
     `message` is the encrypted free text of the response that is delivered with the job. `suspects_outage` is also
     set with a response: a failure of this call counts against the service instead of the job.
+    `order_age_s` is the time from the order's acceptance to the claim. Only `claim_oldest` reports it.
     """
 
     key: JobKey
@@ -96,6 +97,7 @@ class Job(NamedTuple):
     dependency: str = ""
     message: Note = ""
     suspects_outage: bool = False
+    order_age_s: float | None = None
 
 
 class JobRow(NamedTuple):

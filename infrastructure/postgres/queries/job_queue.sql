@@ -49,7 +49,9 @@ SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = n
 FROM due
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
 RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
-    clock_timestamp()
+    clock_timestamp(),
+    (SELECT extract(epoch FROM clock_timestamp() - e.recorded_at)::float
+     FROM events e WHERE e.stream = 'order-' || r.order_id AND e.version = 1)
 
 -- name: claim_new_orders
 -- Sorts only the jobs of new orders. A job's wake-up never precedes its due time, which bounds the index scan.

@@ -90,6 +90,12 @@ class PoisonJobContract(WorkerFixtures):
         claimed = [job.key.order_id for _ in range(5) for job in store.claim_oldest(1, [Step.CUSTOM], holder)]
         assert claimed == ["o3", "o1", "o2", "o0"]
 
+    def test_claim_oldest_reports_the_age_of_each_order(self, store: Store, holder: LeaseOwner) -> None:
+        place(store, run_key("o1"))
+        enqueue(store, run_key("unplaced"))
+        ages = {job.key.order_id: job.order_age_s for job in store.claim_oldest(9, ALL_STEPS, holder)}
+        assert ages == {"o1": pytest.approx(0, abs=300), "unplaced": None}
+
     def test_probes_are_the_newest_jobs_that_have_not_failed(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:

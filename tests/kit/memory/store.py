@@ -72,7 +72,12 @@ class MemoryStore(MemoryJobQueue):
         with self._changes.atomic():
             rows = self._work.untried(steps) if untried else self._work.due(self._work.rows(), steps)
             rows.sort(key=lambda row: (row.due_at, self._accepted_position(row.key.order_id)))
-            return self._claim(rows[:limit], holder)
+            jobs = self._claim(rows[:limit], holder)
+            return [job._replace(order_age_s=self._order_age_s(job.key.order_id)) for job in jobs]
+
+    def _order_age_s(self, order_id: str) -> float | None:
+        events = self._log.read({order_stream(order_id): 0})
+        return (self._clock() - events[0].recorded_at).total_seconds() if events else None
 
     def _accepted_position(self, order_id: str) -> float:
         events = self._log.read({order_stream(order_id): 0})

@@ -1,6 +1,7 @@
 """Several workers share the calls of a slow step, without being unfair to any order."""
 
 from contextlib import closing
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -17,7 +18,9 @@ CUPS_PER_ORDER = 3
 
 
 class ShopWithSlowStep(SlowShop):
-    """Only custom steps wait for the next round, which takes three seconds. The workers sweep only at their start."""
+    """Only `slow_steps` wait for the next round, which takes three seconds. The workers sweep only at their start."""
+
+    slow_steps = frozenset({Step.CUSTOM})
 
     def worker(self, **settings):
         return super().worker(sweep=timedelta(hours=1), **settings)
@@ -26,7 +29,7 @@ class ShopWithSlowStep(SlowShop):
         execute = worker.calls.submit
         super()._delay_calls(worker)
         delay = worker.calls.submit
-        worker.calls.submit = lambda call: (delay if call.job.key.step is Step.CUSTOM else execute)(call)
+        worker.calls.submit = lambda call: (delay if call.job.key.step in self.slow_steps else execute)(call)
 
     def run_fast_steps(self):
         for worker in self.workers * 12:
@@ -39,10 +42,16 @@ class ShopWithSlowStep(SlowShop):
         self.relay.poll()
 
 
+@pytest.fixture
+def slow():
+    """The services whose calls no worker prefetches."""
+    return {"step:erp"}
+
+
 @pytest.fixture(params=[1, 4], ids=["one worker", "four workers"])
-def shop(request, monkeypatch):
-    monkeypatch.setattr(CallDispatcher, "concurrency", lambda _, name: SLOTS if name == "step:erp" else 16)
-    monkeypatch.setattr(CallDispatcher, "prefetch_limit", lambda _, name: SLOTS if name == "step:erp" else UNLIMITED)
+def shop(request, monkeypatch, slow):
+    monkeypatch.setattr(CallDispatcher, "concurrency", lambda _, name: SLOTS if name in slow else 16)
+    monkeypatch.setattr(CallDispatcher, "prefetch_limit", lambda _, name: SLOTS if name in slow else UNLIMITED)
     with closing(ShopWithSlowStep(request.param, has_custom_steps=True)) as shop:
         for worker in shop.workers:
             worker.loop.settings.service_limits["step:erp"] = None
@@ -80,7 +89,7 @@ def test_customers_who_arrive_faster_than_the_step_keep_their_sequence(shop):
             shop.run_round()
     shop.finish()
     rounds = [shop.called(Step.CUSTOM).index(order_id) // per_round for order_id in orders]
-    assert all(abs(actual - number // per_round) <= 1 for number, actual in enumerate(rounds)), rounds
+    assert all(abs(actual - number // per_round) <= 1 for number, actual in enumerate(rounds)), str(rounds)
 
 
 def test_checkouts_pass_released_backorders(shop):
@@ -92,6 +101,27 @@ def test_checkouts_pass_released_backorders(shop):
     new = {f"new{number}" for number in range(2 * SLOTS)}
     shop.accept(*new)
     assert shop.rounds_until(lambda: new <= set(shop.called(Step.CUSTOM))) <= 4  # two are for the backlog
+
+
+def test_a_checkout_passes_the_carriers_backlog_whichever_worker_calls_its_step(shop, slow):
+    slow.add("carrier")
+    shop.slow_steps = {Step.CUSTOM, Step.LABEL}
+    shop.add_step(before="authorize", result=StepResult.done(), when=lambda order: order.order_id.startswith("new"))
+    shop.receive("cup", 10_000)
+    per_round = SLOTS * len(shop.workers)
+    pause(shop, {Step.LABEL})
+    shop.accept(*(f"w{number}" for number in range(15 * per_round)))
+    shop.rounds_until(lambda: sum(job.key.step is Step.LABEL for job in shop.store.runs()) == 15 * per_round)
+    pause(shop, set())
+    shop.rounds_until(lambda: shop.called(Step.LABEL))
+    new = {f"new{number}" for number in range(per_round + SLOTS)}
+    shop.accept(*new)
+    assert shop.rounds_until(lambda: new <= set(shop.called(Step.LABEL))) <= 5
+
+
+def pause(shop, steps):
+    for worker in shop.workers:
+        worker.loop.apply_settings(replace(worker.loop.settings, paused=frozenset(steps)))
 
 
 def test_a_slow_step_delays_no_order_that_does_not_need_it(shop):

@@ -197,6 +197,14 @@ def test_a_worker_takes_no_grants_for_calls_that_it_cannot_start_soon(worker: Wo
     assert worker.poll(10) == {"capture": 16}
 
 
+def test_a_step_with_low_concurrency_does_not_limit_the_claims_of_other_steps(worker: Worker) -> None:
+    worker.concurrency["step:unused"] = 1
+    worker.claims.apply_settings(WorkerSettings(name="w", service_limits={"step:unused": None, "step:erp": None}))
+    keys = [JobKey(f"o{number}", Step.CUSTOM) for number in range(100)]
+    worker.store.enqueue_missing([DesiredJob(key, dependency="step:erp") for key in keys])
+    assert worker.poll(1) == {"custom": 32}
+
+
 def test_a_full_worker_forwards_wakeups_only_until_the_others_have_swept(worker: Worker) -> None:
     worker.prefetch_limit = 16
     worker.want(Step.LABEL, 17)
