@@ -4,8 +4,7 @@ This module also keeps a queue of pending work for each order: jobs to start and
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import timedelta
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
@@ -15,10 +14,6 @@ from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 FIRST_STEP = Step.RISK
 """The step with which a new order starts."""
-CHECKOUT_STEPS = frozenset({Step.RISK, Step.CUSTOM, Step.AUTHORIZE})
-"""The steps that a customer can await at the checkout."""
-CHECKOUT_WAIT = timedelta(seconds=10)
-"""An older order joins the backlog, because its customer no longer waits."""
 EXCLUSIVE_STEPS = frozenset({Step.CUSTOM, Step.UNDO})
 """These steps have no status lookup, so a job stays claimed until its call has ended, however long that takes."""
 
@@ -67,12 +62,15 @@ class ClaimedJobs:
         if self.routine_orders:
             self.routine_orders &= {key.order_id for key in self.held}
 
-    def add_claimed(self, jobs: Sequence[Job]) -> None:
-        """Begin jobs from the job queue. An order that is already in progress stays new or routine."""
+    def add_claimed(self, jobs: Sequence[Job], *, is_new: Callable[[Job], bool] = lambda _job: False) -> None:
+        """Begin jobs from the job queue. An order that is already in progress stays new or routine.
+
+        `is_new` selects the jobs of later steps that also make their order new.
+        """
         resumed = {job.key.order_id for job in jobs}
         for job in jobs:
             postponed = self.postponed[dependency_of(job)]
-            if job.key.step is FIRST_STEP or job.key in postponed or _is_awaited_at_checkout(job):
+            if job.key.step is FIRST_STEP or job.key in postponed or is_new(job):
                 resumed.discard(job.key.order_id)
                 postponed.pop(job.key, None)
         if resumed:
@@ -170,13 +168,3 @@ class ClaimedJobs:
 
     def _inputs_of(self, job: Job) -> Inputs:
         return self.waiting.setdefault(job.key.order_id, Inputs())
-
-
-def is_checkout_job(key: JobKey) -> bool:
-    """Return whether the job can precede its order's allocation. A custom step for a parcel cannot."""
-    return key.step in CHECKOUT_STEPS and key.part == 0
-
-
-def _is_awaited_at_checkout(job: Job) -> bool:
-    is_recent = job.order_age_s is not None and job.order_age_s <= CHECKOUT_WAIT.total_seconds()
-    return is_recent and is_checkout_job(job.key) and job.failing_since is None

@@ -112,11 +112,7 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M11", "attempts are counted in memory", "carrier_down", "K21 K23"),
         Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=4),
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
-        Edit(
-            JOB_QUEUE,
-            "return [Job(_key(row[:4]), *row[4:9]) for row in rows]",
-            "return [Job(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
-        ),
+        Edit(JOB_QUEUE, "Job(_key(row[:4]), *row[4:9])", "Job(_key(row[:4]), _tried(row[:4]), *row[5:8])", times=2),
         Edit(
             JOB_QUEUE,
             "def _key(columns",
