@@ -1,6 +1,6 @@
 """A worker process against an SMTP server that is slow, over quota, or does not confirm emails."""
 
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -57,3 +57,18 @@ def test_slow_server_gets_one_copy_of_each_email_over_two_connections(tmp_path, 
             await_that(lambda: len({message["Message-ID"] for message in mail.messages}) == 6)
         assert len(mail.messages) == 6
         assert mail.peak_connections <= 2
+
+
+@pytest.mark.night
+def test_eight_workers_with_the_manuals_rate_share_a_server_that_allows_three_connections(tmp_path, database):
+    with smtp_server() as mail, sending_confirmations(tmp_path, database, mail) as program, ExitStack() as stack:
+        await_that(lambda: mail.messages)
+        assert program.call("settings", "set", "rates.mail=0.5", "--reason", "provider limit").code == 0
+        workers = [stack.enter_context(program.running("worker", ORDERWRIGHT_MAIL_CONNECTIONS="1")) for _ in range(7)]
+        for worker in workers:
+            worker.await_output("registered")
+        orders = [order_line(number, email="ada@example.com") for number in range(1, 13)]
+        (tmp_path / "o.jsonl").write_bytes(b"\n".join(orders))
+        assert program.call("submit", "o.jsonl").code == 0
+        await_that(lambda: len(mail.messages) == 13, within_s=90)
+        assert mail.peak_connections <= 3
