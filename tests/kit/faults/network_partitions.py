@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.kit.faults.proxy import Proxy
+from tests.kit.servers.ports import close_listener
 
 ADDRESS_COLUMNS = slice(1, 3)  # local and remote, in /proc/net/tcp
 INODE_COLUMN = 9
@@ -66,9 +67,7 @@ class Links:
 
     def close(self) -> None:
         for listener in self._listeners:
-            with suppress(OSError):
-                listener.shutdown(socket.SHUT_RDWR)  # closing alone would not wake the thread that accepts
-            listener.close()
+            close_listener(listener)
         for proxy in self._proxies.values():
             proxy.close()
 

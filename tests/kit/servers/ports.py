@@ -10,6 +10,7 @@ import os
 import secrets
 import socket
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 MIN_PORT = 10_000
@@ -33,6 +34,13 @@ def reserve_ports(count: int) -> range:
         if all(_is_free(port) and _claim(port) for port in ports):
             return ports
     raise RuntimeError("no port is free")
+
+
+def close_listener(listener: socket.socket) -> None:
+    """Close a listening socket, and make a thread that waits in `accept` raise `OSError`."""
+    with suppress(OSError):  # Linux wakes the thread only after `shutdown`; macOS rejects it, and wakes it on `close`
+        listener.shutdown(socket.SHUT_RDWR)
+    listener.close()
 
 
 def _port_limit() -> int:

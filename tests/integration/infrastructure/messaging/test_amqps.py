@@ -18,6 +18,7 @@ from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.kit.contracts.inbox import TIMEOUT_S, Inbox, receiving
 from tests.kit.servers.certificates import Certificates
+from tests.kit.servers.ports import close_listener
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
 
@@ -145,7 +146,7 @@ def make_tls_listener() -> Iterator[Callable[[tuple[Path, Path]], int]]:
             thread = threading.Thread(target=_serve_handshakes, args=(listener, context))
             thread.start()
             stack.callback(thread.join, TIMEOUT_S)
-            stack.callback(listener.shutdown, socket.SHUT_RDWR)
+            stack.callback(close_listener, listener)
             return int(listener.getsockname()[1])
 
         yield make
