@@ -16,7 +16,7 @@ from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.postgres.database import Database, connect, validate_dsn
 from tests.kit.faults.postgres import Cluster
 from tests.kit.logs import capture_logs
-from tests.kit.servers.certificates import Certificates, find_openssl
+from tests.kit.servers.certificates import Certificates
 
 DEBIAN = Path("/usr/lib/postgresql")
 REQUIRE = "ORDERWRIGHT_REQUIRE_POSTGRES"
@@ -28,8 +28,8 @@ def server_with_tls() -> Binaries:
     binaries = next(filter(None, candidates), None)
     if binaries is None and os.environ.get(REQUIRE) == "1":
         pytest.fail(f"PostgreSQL of the system is not installed, but {REQUIRE}=1", pytrace=False)
-    if binaries is None or find_openssl() is None:
-        pytest.skip("needs openssl and a PostgreSQL with TLS (Debian: apt install postgresql)")
+    if binaries is None:
+        pytest.skip("needs a PostgreSQL with TLS (Debian: apt install postgresql)")
     return binaries
 
 

@@ -25,7 +25,6 @@ from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdCo
 from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
 from tests.integration.infrastructure.etcd.clients import Connect
 from tests.kit.paths import ROOT
-from tests.kit.servers.certificates import find_openssl
 from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
 from tests.kit.servers.ports import reserve_port
 
@@ -242,8 +241,8 @@ def test_a_watch_from_before_a_compaction_ends_at_once(client: Etcd) -> None:
 @pytest.fixture(scope="module")
 def tls_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdCluster]:
     """Provide a single-member cluster that requires client certificates."""
-    if find_etcd() is None or find_openssl() is None:
-        pytest.skip(f"etcd or openssl is not installed ({REQUIRE_ETCD}=1 fails elsewhere)")
+    if find_etcd() is None:
+        pytest.skip(f"etcd is not installed ({REQUIRE_ETCD}=1 fails elsewhere)")
     cluster = EtcdCluster(tmp_path_factory.mktemp("guarded"), tls=True, size=1)
     try:
         cluster.start()

@@ -26,6 +26,11 @@ def test_a_self_signed_server_is_not_trusted(certificates: Certificates) -> None
         _handshake(certificates, certificates.self_signed(), host="localhost")
 
 
+def test_an_expired_server_is_not_trusted(certificates: Certificates) -> None:
+    with pytest.raises(ssl.SSLCertVerificationError, match="has expired"):
+        _handshake(certificates, certificates.expired(), host="localhost")
+
+
 def test_an_authority_of_the_same_name_is_not_trusted(certificates: Certificates) -> None:
     with pytest.raises(ssl.SSLCertVerificationError):
         _handshake(certificates, certificates.untrusted_ca().server(), host="localhost")
