@@ -1,7 +1,6 @@
 """An edit changes only what it names. A lamp costs EUR 10, and a `set` is one pot and two cups."""
 
 from contextlib import closing
-from datetime import timedelta
 
 import pytest
 from msgspec import structs
@@ -43,7 +42,7 @@ def configure(shop, **settings):
     shop.policy = structs.replace(shop.policy, **settings)
     shop.close()
     shop.workers.clear()
-    shop.worker(lease=timedelta(days=9999), warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
+    shop.worker(warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
 
 
 def labels(shop):

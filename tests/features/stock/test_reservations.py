@@ -38,8 +38,7 @@ def shop():
 
 def separate_worker(shop, steps=ALL_STEPS):
     """Start a worker that gets no wake-ups from the shop, so that it runs only the order that `run` names."""
-    never = timedelta(days=9999)
-    worker = shop.worker(lease=never, sweep=never, warehouses=shop.warehouses, steps=steps)
+    worker = shop.worker(steps=steps)
     shop.workers.remove(worker)
     step_once(worker)
     return worker

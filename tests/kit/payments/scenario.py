@@ -49,7 +49,7 @@ from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle, price_of_u
 from tests.kit.payments.storage import ORDER, Bindings, Inbox
 from tests.kit.servers.stripe import InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.pipeline import InProcessPipeline, order_placed_request, step_once
+from tests.kit.shop.pipeline import NO_REAL_TIMERS, InProcessPipeline, order_placed_request, step_once
 
 DAY = 24 * 60
 EVENT_RETENTION = timedelta(days=29)
@@ -94,7 +94,7 @@ class Scenario:
         shop.policy = Policy(sync_payments=True, polls_payment_events=True, paid_before=("pi_", "cs_"), sender=sender)
         shop.handler = replace(shop.handler, policy=shop.policy)
         self.worker = shop.worker(
-            lease=timedelta(days=9999), retry=RetryTable(default=RetryPolicy(attempts=99, base_s=1, cap_s=1))
+            retry=RetryTable(default=RetryPolicy(attempts=99, base_s=1, cap_s=1)), **NO_REAL_TIMERS
         )
         self.inbox, self.reader = Inbox(self.store), self.account.gateway(bindings=self.bindings)
         self.processor = InboxProcessor(self.inbox, self.reader.find_order, shop.handler, shop.send_wakeups)

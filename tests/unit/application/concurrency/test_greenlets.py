@@ -87,9 +87,15 @@ def test_available_data_takes_precedence_over_an_expired_deadline(harness: Harne
 
 def test_data_received_while_the_scheduler_is_blocked_is_not_a_timeout(harness: Harness, pairs: Pairs) -> None:
     (local, peer), gate, until = pairs(), threading.Event(), deadline_in(0.05)
-    waiter = harness.submit(lambda: wait_until_ready(local, READABLE, until))
+
+    def wait_and_block() -> Future[Any]:
+        """Submit both in the scheduler's thread, so that it cannot check the deadline between them."""
+        waiter = harness.submit(lambda: wait_until_ready(local, READABLE, until))
+        harness.submit(lambda: gate.wait(30))
+        return waiter
+
+    waiter = harness.submit(wait_and_block).result(30)
     await_that(lambda: harness.scheduler.sockets.waiting)
-    harness.submit(lambda: gate.wait(30))
     await_that(lambda: time.monotonic() > until)
     peer.send(b"!")
     gate.set()

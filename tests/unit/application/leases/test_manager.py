@@ -127,10 +127,17 @@ def test_wait_raises_if_store_stays_unavailable(leases: LeaseManager, table: Fau
         pytest.fail("held")
 
 
-def test_leases_are_renewed_in_the_background(table: FaultyLeaseTable) -> None:
-    leases = LeaseManager(table, "me", SHORT)
+def outlast_a_short_lease(table: FaultyLeaseTable, clock: FakeClock) -> None:
+    """Advance the clock past three renewals, and let the background thread make each of them in time."""
+    for count in (1, 2, 3):
+        clock.now += 0.4 * SHORT.total_seconds()
+        await_that(lambda: table.renewals == count)  # noqa: B023 - it is called before the next iteration
+
+
+def test_leases_are_renewed_in_the_background(table: FaultyLeaseTable, clock: FakeClock) -> None:
+    leases = LeaseManager(table, "me", SHORT, clock=clock)
     with leases.hold("thing") as lease:
-        await_that(lambda: table.renewals >= 3)
+        outlast_a_short_lease(table, clock)
         assert lease.trusted()
     leases.close()
 
@@ -273,7 +280,9 @@ def test_guard_checks_the_lease_table(leases: LeaseManager, table: FaultyLeaseTa
             lease.guard(transaction)
 
 
-def test_the_wall_clock_is_never_read(table: FaultyLeaseTable, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_wall_clock_is_never_read(
+    table: FaultyLeaseTable, clock: FakeClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Replace the wall clock with one that jumps on every read, and check that it has no readers."""
     reads: list[int] = []
 
@@ -282,9 +291,10 @@ def test_the_wall_clock_is_never_read(table: FaultyLeaseTable, monkeypatch: pyte
         return 3600.0 if len(reads) % 2 else -3600.0
 
     monkeypatch.setattr("time.time", jumping)
+    monkeypatch.setattr("time.clock_gettime", lambda _clock_id: clock())
     leases = LeaseManager(table, "me", SHORT)
     with leases.hold("thing") as lease:
-        await_that(lambda: table.renewals >= 2)
+        outlast_a_short_lease(table, clock)
         assert lease.trusted()
     leases.close()
     assert reads == []
