@@ -10,6 +10,7 @@ import subprocess
 import tarfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ from orderwright.infrastructure.embedded import binaries, conda_forge
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.embedded.os_account import NOBODY, Account
 from tests.kit.logs import capture_logs
+from tests.kit.servers.scripted_server import Peer, ScriptedServer
 
 pytest.importorskip("rattler", reason="the extra `embedded` is for Linux with glibc and macOS")
 
@@ -132,9 +134,56 @@ def test_unreachable_channel_is_logged_and_system_binaries_are_used(machine: Pat
     assert logs[-1]["reason"]
 
 
-def test_error_suggests_alternatives_when_the_download_fails(machine: Path) -> None:
-    with pytest.raises(Misconfigured, match="set DATABASE_URL"):
+def test_a_silent_channel_delays_only_the_first_new_database(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
+    monkeypatch.setattr(conda_forge, "_ANSWER_TIMEOUT_S", 0.2)
+    with closing(ScriptedServer(Peer.freeze)) as server, capture_logs() as logs:
+        monkeypatch.setattr(conda_forge, "CHANNEL", f"{server.url}/conda-forge")
+        assert [find_binaries().major for _ in range(2)] == [15, 15]
+    _, first, second = logs
+    assert "did not answer" in first["reason"]
+    assert "an earlier attempt failed" in second["reason"]
+
+
+def test_a_download_may_take_longer_than_the_wait_for_an_answer(channel: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    import rattler
+
+    install = rattler.install
+
+    async def install_an_hour_later(*arguments, **options):
+        loop = asyncio.get_running_loop()
+        now = loop.time
+        monkeypatch.setattr(loop, "time", lambda: now() + 3600)
+        await install(*arguments, **options)
+
+    monkeypatch.setattr(conda_forge, "DOWNLOAD_TIMEOUT_S", 7200)
+    monkeypatch.setattr(rattler, "install", install_an_hour_later)
+    assert find_binaries().major == 18
+
+
+@pytest.mark.parametrize("reason", ["no other server", "existing data", "the marker was deleted"])
+def test_a_failed_download_is_tried_again(
+    machine: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, reason: str
+) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
+    find_binaries()
+    monkeypatch.setattr(conda_forge, "CHANNEL", make_channel(tmp_path / "channel", "18.7"))
+    with capture_logs() as logs:
+        assert find_binaries().major == 15
+    if reason == "no other server":
+        shutil.rmtree(machine)
+    if reason == "the marker was deleted":
+        Path(logs[-1]["reason"].partition("delete ")[2].removesuffix(" to try again")).unlink()
+    assert find_binaries(18 if reason == "existing data" else None).major == 18
+    assert find_binaries().major == 18
+
+
+def test_one_message_names_the_failed_download_and_the_install_command(machine: Path) -> None:
+    with capture_logs() as logs, pytest.raises(Misconfigured, match="from conda-forge .*apt install postgresql"):
         find_binaries()
+    assert [entry["event"] for entry in logs] == ["fetching PostgreSQL from conda-forge"]
+    install_fake_binaries(machine / "15" / "bin", "15.14")
+    assert find_binaries().major == 15
 
 
 def test_downloaded_binaries_that_cannot_run_are_rejected(
@@ -142,9 +191,8 @@ def test_downloaded_binaries_that_cannot_run_are_rejected(
 ) -> None:
     monkeypatch.setattr(conda_forge, "CHANNEL", make_channel(tmp_path / "channel", "18.7"))
     monkeypatch.setattr(binaries, "inspect", lambda _: None)
-    with capture_logs() as logs, pytest.raises(Misconfigured):
+    with pytest.raises(Misconfigured, match="do not run on this machine"):
         find_binaries()
-    assert "do not run on this machine" in logs[-1]["reason"]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
