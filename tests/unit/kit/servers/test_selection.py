@@ -1,11 +1,15 @@
 """Tests for selecting container, local or embedded test servers."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from orderwright.infrastructure.embedded import binaries, conda_forge
+from tests.kit.paths import ROOT
 from tests.kit.servers import containers, selection
-from tests.kit.servers.selection import CHOSEN, VARIABLE, choose
+from tests.kit.servers.postgres import DATABASE_URL_ENV
+from tests.kit.servers.selection import CHOSEN, VARIABLE, choose, require_postgres
 
 
 @pytest.fixture(autouse=True)
@@ -19,6 +23,35 @@ def _clear_selection(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 @pytest.fixture
 def no_local(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(selection, "local_postgres", lambda: None)
+
+
+@pytest.fixture
+def no_postgres(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(VARIABLE, "embedded")
+    monkeypatch.delenv(DATABASE_URL_ENV, raising=False)
+    monkeypatch.setattr(conda_forge, "is_available", lambda: False)
+    for module in (binaries, selection):
+        monkeypatch.setattr(module, "candidates", lambda _: iter(()))
+
+
+def run_of(*paths: str) -> SimpleNamespace:
+    return SimpleNamespace(args=paths, invocation_params=SimpleNamespace(dir=ROOT))
+
+
+def test_unit_tests_run_without_postgres(no_postgres: None) -> None:
+    require_postgres(run_of("tests/unit", "tests/unit/domain/test_a.py::test_b"))
+    assert "no PostgreSQL" in choose().describe()
+
+
+def test_other_tests_without_postgres_end_with_the_install_command(no_postgres: None) -> None:
+    with pytest.raises(pytest.UsageError, match="apt install postgresql"):
+        require_postgres(run_of("tests/unit", "tests/features"))
+
+
+def test_an_external_server_replaces_the_embedded_one(no_postgres: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(DATABASE_URL_ENV, "postgresql://127.0.0.1/tests")
+    require_postgres(run_of("tests/features"))
+    assert f"PostgreSQL of {DATABASE_URL_ENV}" in choose().describe()
 
 
 def test_containers_are_preferred_when_available(monkeypatch: pytest.MonkeyPatch) -> None:
