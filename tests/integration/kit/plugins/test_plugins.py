@@ -32,12 +32,13 @@ def test_hypothesis(number):
 """
 
 
-def run_pytest(folder, source, *arguments, seed="", file="test_sample.py"):
+def run_pytest(folder, source, *arguments, seed="", file="test_sample.py", stderr=None):
     (folder / file).parent.mkdir(parents=True, exist_ok=True)
     (folder / file).write_text(source)
     command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "--retry-list=retry", *arguments]
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "ORDERWRIGHT_TEST_SEED": seed}
-    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False).stdout
+    streams = {"stdout": subprocess.PIPE, "stderr": stderr}
+    return subprocess.run(command, cwd=folder, env=environment, text=True, check=False, **streams).stdout
 
 
 def test_a_timeout_on_an_xdist_worker_is_listed_for_a_rerun(tmp_path):
@@ -61,3 +62,21 @@ def test_random_values_change_only_with_the_seed(tmp_path):
         return [line for line in run_pytest(tmp_path, DRAWS, "-s", seed=seed).splitlines() if "drawn" in line]
 
     assert draws("") == draws("") != draws("7") == draws("7")
+
+
+@pytest.mark.parametrize("processes", ["-n0", "-n1"])
+def test_a_failure_prints_before_the_next_test_runs(tmp_path, processes, monkeypatch):
+    monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
+    source = """
+from pathlib import Path
+from tests.kit.waiting import await_that
+
+def test_first():
+    assert 1 == 2
+
+def test_second():
+    await_that(lambda: "assert 1 == 2" in Path("errors").read_text())
+"""
+    with (tmp_path / "errors").open("w") as errors:
+        assert "1 failed, 1 passed" in run_pytest(tmp_path, source, processes, "-pno:randomly", stderr=errors)
+    assert (tmp_path / "errors").read_text().count("Failed: test_sample.py::test_first") == 1
