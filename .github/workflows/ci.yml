@@ -23,12 +23,12 @@ jobs:
   commit:
     name: ${{ matrix.steps }} (Python ${{ matrix.python }})
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: ${{ matrix.steps == 'test-slow' && 120 || 45 }}
     strategy:
       fail-fast: false
       matrix:
         steps: [test, test-slow]
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
         include:
           - { steps: check docs demo, python: "3.11" }
           - { steps: lowest, python: "3.11" }
@@ -36,7 +36,8 @@ jobs:
           - { steps: chaos, python: "3.11" }
           - { steps: bench-check, python: "3.11" }
     container:
-      image: python:${{ matrix.python }}-bookworm
+      # The wheel of orjson for Python 3.15 needs a newer glibc than Debian 12 has.
+      image: python:${{ matrix.python }}-${{ matrix.python == '3.15' && 'trixie' || 'bookworm' }}
       # --init reaps the processes that tests kill. The README's commands get an otherwise default container. The other
       # tests keep their databases in memory, and need user namespaces for pgbouncer, replicas and backups.
       options: >-
@@ -55,6 +56,23 @@ jobs:
           name: evidence of ${{ matrix.steps }} on ${{ matrix.python }}
           path: "*-evidence"
           if-no-files-found: ignore
+
+  # This job passes actionlint, but it has not run.
+  macos:
+    name: make demo and make test on macOS
+    runs-on: macos-latest
+    timeout-minutes: 30
+    env:
+      PYTHON: python3
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - run: make demo
+      - run: make test
 
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
