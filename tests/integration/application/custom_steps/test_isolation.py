@@ -31,6 +31,7 @@ from tests.kit.waiting import await_that
 pytestmark = pytest.mark.process
 
 SETTINGS = {"broker_url": "memory://", "sweep_s": 0.1, "backoff_s": 0.01, "backoff_cap_s": 0.01, "retry_share": 1}
+SETTINGS |= {"call_deadline_s": 600, "lease_s": 600}  # on a slow machine, the worker must keep a hanging call
 ORDER = order_document("o1", {"sku": "CUP", "quantity": 1, "amount": 995}, shipping=0, customer_id=None)
 
 
@@ -83,7 +84,7 @@ class Installation:
 
     def hang(self, order_id):
         self.hanging.append(order_id)
-        self.gate.wait(60)
+        self.gate.wait()
 
     def submit(self, prefix, *tags, count=1):
         order_ids = [f"{prefix}{number}" for number in range(count)]
@@ -101,8 +102,22 @@ class Installation:
         await_that(lambda: len(self.runtime.storage.store().dead_letters()) == count, interval_s=0.05)
         return {row["order_id"]: row for row in json.loads(cli("dlq", "list", "-o", "json"))}
 
+    def await_item(self, condition):
+        """Return the only needs-attention item, from the same read in which it met the condition."""
+        items = []
+
+        def is_listed():
+            items[:] = self.runtime.queries.attention.page().items
+            return len(items) == 1 and condition(items[0])
+
+        await_that(is_listed, lambda: items)
+        return items[0]
+
     def breaker(self, name):
         return self.runtime.breakers.control().view([name])[0].state
+
+    def waiting_jobs(self, name):
+        return self.runtime.breakers.control().view([name])[0].waiting
 
 
 @pytest.fixture
@@ -144,6 +159,7 @@ def test_a_failing_service_opens_only_its_own_breaker(site):
     stuck = site.submit("stuck", "erp", "fails", count=6)
     await_that(lambda: site.breaker("step:erp") == "open")
     site.await_other_orders()
+    await_that(lambda: site.waiting_jobs("step:erp") == len(stuck))
     rows = json.loads(cli("breakers", "list", "-o", "json"))
     assert [row["dependency"] for row in rows if row["state"] != "closed"] == ["step:erp"]
     assert "the circuit breaker for the custom step erp is open" in cli("orders", "show", stuck[0])
@@ -157,9 +173,7 @@ def test_a_failing_service_opens_only_its_own_breaker(site):
 def test_the_item_of_an_open_breaker_leads_to_the_error_of_a_bug(site):
     site.start(breaker_minimum_calls=4, breaker_open_s=0.6)
     stuck = site.submit("stuck", "erp", "fails", count=6)
-    items = lambda: site.runtime.queries.attention.page().items  # noqa: E731 - a small callback
-    await_that(lambda: [len(item.actions) for item in items()] == [2])
-    [item] = items()
+    item = site.await_item(lambda item: len(item.actions) == 2)
     assert item.actions[1].order_id in stuck
     assert "unknown cost center" in cli(*item.actions[1].command.split()[1:])
 
@@ -194,6 +208,7 @@ def test_a_person_hears_of_an_open_breaker_although_it_delays_the_steps_timeout(
     await_that(lambda: "step:erp" in site.worker.calls._breakers.limited())
     site.submit("stuck", "erp", count=2)
     site.await_other_orders()
+    await_that(lambda: site.waiting_jobs("step:erp") == 2)
     [item] = json.loads(cli("attention", "list", "-o", "json"))
     assert item["problem"].startswith("The step:erp breaker is forced open")
     assert item["problem"].endswith("2 jobs waiting")
