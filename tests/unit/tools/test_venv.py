@@ -28,7 +28,8 @@ case "$*" in
         case "$FAULT $*" in
             *--editable*) echo "$PWD/src" >$site/_orderwright.pth ;;
             full-disk*) echo "ERROR: No space left on device" >&2; exit 1 ;;
-            offline* | no-wheel*"--only-binary :all:"*)
+            *--only-binary=pyyaml*) exit 1 ;;
+            offline* | no-wheel*--only-binary=orjson*)
                 echo "ERROR: No matching distribution found for orjson==3.13.0" >&2; exit 1 ;;
         esac ;;
 esac
@@ -49,6 +50,7 @@ class Checkout:
         for name in ("pyproject.toml", "requirements/run.lock", "src/former_names.pth", "tools/venv.sh"):
             (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             (self.root / name).touch()
+        (self.root / "requirements/run.lock").write_text("orjson==3.13.0\npyyaml==6.0.3\n")
         shutil.copy(ROOT / "tools/venv.sh", self.root / "tools")
         self.programs.mkdir()
         for name in PROGRAMS:
