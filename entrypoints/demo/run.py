@@ -88,6 +88,8 @@ class DemoRun:
 
     def execute(self) -> summary.Summary:
         """Run the demo and return its summary. Raises `Interrupted` if the user stops it."""
+        for name in [name for name in os.environ if name.startswith("PG")]:
+            del os.environ[name]  # libpq would apply the user's settings for another server
         (self._directory / "orderwright.toml").write_text(scenario.settings_file(str(self._directory.resolve())))
         settings, _ = load(environment={}, file=self._directory / "orderwright.toml")
         runtime = self._resources.enter_context(Runtime(settings))
