@@ -8,11 +8,14 @@ import io
 import os
 import sys
 import threading
-from contextlib import suppress
-from typing import TYPE_CHECKING, TextIO
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, ClassVar, TextIO
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
+
+_ERASE_LINE = "\r\x1b[2K"
 
 
 def open_standard_error() -> TextIO:
@@ -28,17 +31,33 @@ def treat_standard_output_as_log() -> None:
     sys.stdout = _reopen(sys.stdout, sys.__stdout__)
 
 
+@contextmanager
+def log_above_progress_bar() -> Iterator[None]:
+    """On a terminal, make each log line erase the progress bar, which then redraws itself on the next line.
+
+    Unlike Rich's redirection of `sys.stderr`, this covers the log's own stream, and children forked inside the block.
+    """
+    previous = LineWriter.prefix
+    LineWriter.prefix = _ERASE_LINE if sys.stderr.isatty() else ""
+    try:
+        yield
+    finally:
+        LineWriter.prefix = previous
+
+
 class LineWriter:
     """A logger for structlog. Unlike its `WriteLogger`, it works in a child that was forked during a write."""
 
+    prefix: ClassVar[str] = ""
     _lock = threading.Lock()
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
 
     def msg(self, message: str) -> None:
+        line = f"{self.prefix}{message}\n"
         with self._lock:
-            self._stream.write(message + "\n")  # one write per line, because processes can share the stream
+            self._stream.write(line)  # one write per line, because processes can share the stream
             self._stream.flush()
 
     log = debug = info = warn = warning = err = error = exception = failure = fatal = critical = msg

@@ -69,6 +69,9 @@ class _DefaultHandler(logging.StreamHandler[TextIO]):
         # This is no filter, because a library that replaces a handler can copy its filters.
         return self._is_wanted(record) and super().handle(record)
 
+    def format(self, record: logging.LogRecord) -> str:
+        return LineWriter.prefix + super().format(record)
+
     def _is_wanted(self, record: logging.LogRecord) -> bool:
         if is_reporting.get():
             return False

@@ -16,6 +16,8 @@ from typing import Any, Literal
 
 from msgspec import Struct, structs
 
+from orderwright.application.diagnostics.log_streams import log_above_progress_bar
+
 Format = Literal["table", "json", "jsonl"]
 Row = Mapping[str, Any]
 ProgressCallback = Callable[[int, int], None]
@@ -113,7 +115,7 @@ def progress(label: str) -> Iterator[ProgressCallback]:
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
     columns = (TextColumn(label), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with log_above_progress_bar(), Progress(*columns, console=Console(stderr=True), transient=True) as bar:
         task = bar.add_task(label, total=None)
         yield lambda done, total: bar.update(task, completed=done, total=total)
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, BinaryIO
 
 import typer
 
+from orderwright.application.diagnostics.log_streams import log_above_progress_bar
 from orderwright.application.queries.display_formatting import counted, format_money, spaced
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.cli.app import app
@@ -150,7 +151,11 @@ def _submit(
     parallel = (_size(source) or 0) >= PARALLEL_MIN_BYTES and settings.rate is None
     if cli.settings.database_connections:  # each child process would open its own connections
         parallel = False
-    with cli.runtime() as runtime, _process_pool(cli, settings, export) if parallel else nullcontext() as pool:
+    with (
+        log_above_progress_bar(),
+        cli.runtime() as runtime,
+        _process_pool(cli, settings, export) if parallel else nullcontext() as pool,
+    ):
         intake = order_intake.intake(runtime, actor="cli")
         stop = threading.Event()
         size = None if export else _size(source)
@@ -313,7 +318,7 @@ def _progress_lines() -> ProgressCallback:
 
 @contextmanager
 def _progress_bar(size: int | None) -> Iterator[ProgressCallback]:
-    """Show a terminal progress bar. Log lines appear above it."""
+    """Show a terminal progress bar."""
     from rich.console import Console
     from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
