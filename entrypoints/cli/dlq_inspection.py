@@ -17,6 +17,7 @@ from orderwright.application.ports.projector import RefillPending
 from orderwright.application.queries.display_formatting import counted
 from orderwright.application.queries.job_descriptions import describe_job
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
@@ -81,6 +82,12 @@ def list_dead_letters(
             unpaid = "unpaid" in runtime.queries.attention.counts()
     to_row = _described_row if cli.output_format == "table" else dead_letter_row
     cli.rows([to_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
+    encrypted = [record.id for record in records if record.run and PLACEHOLDER in record.reason]
+    if encrypted and cli.output_format == "table":
+        cli.echo(
+            f"note: {PLACEHOLDER} is an error message that may contain personal data; "
+            f"read it with `orderwright dlq show {encrypted[0]}`"
+        )
     if unpaid:
         cli.echo(
             "note: some orders have shipped but are unpaid; list them with `orderwright orders list --payment unpaid`"
