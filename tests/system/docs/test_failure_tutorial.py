@@ -25,7 +25,7 @@ def test_each_technique_fails_and_recovers_as_printed(tmp_path):
     page, functions = with_free_ports(PAGE.text, (ROOT / FUNCTIONS).read_text(encoding="utf-8"))
     (tmp_path / FUNCTIONS).parent.mkdir()
     (tmp_path / FUNCTIONS).write_text(functions, encoding="utf-8")
-    *steps, (clean_up, _) = steps_of(page)
+    _start_bash, *steps, (clean_up, _) = steps_of(page)
     script = [
         'exec 2>&1; PATH="$VIRTUAL_ENV/bin:$PATH"',
         f"trap '(($? == 0)) || tail -n 3 *.log; {clean_up}' EXIT",

@@ -17,7 +17,7 @@ EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 # When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
 TESTED = {
     "README.md": (7, "system/docs/test_readme.py", "system/docs/test_containers.py"),
-    "docs/failure-tutorial.md": (18, "system/docs/test_failure_tutorial.py"),
+    "docs/failure-tutorial.md": (20, "system/docs/test_failure_tutorial.py"),
     "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
     "docs/how-to/connect-a-shop.md": (
         1,
