@@ -28,8 +28,6 @@ DATABASE = "orderwright"
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 20.0
 NOT_DURABLE = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
-# libpq would otherwise take these from variables such as PGOPTIONS, which the user has set for another server.
-_NEUTRAL_PARAMETERS = {"options": "", "hostaddr": "", "channel_binding": "prefer", "gssencmode": "disable"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,7 +45,6 @@ class ServerAddress:
 
     def dsn_for(self, database: str) -> str:
         """Build a DSN with timeouts, which libpq does not set by default."""
-        has_libpq_variables = any(name.startswith("PG") for name in os.environ)
         return make_conninfo(
             host=str(self.socket_directory),
             port=self.port,
@@ -59,7 +56,6 @@ class ServerAddress:
             keepalives_idle=5,
             keepalives_interval=2,
             keepalives_count=3,
-            **(_NEUTRAL_PARAMETERS if has_libpq_variables else {}),
         )
 
 

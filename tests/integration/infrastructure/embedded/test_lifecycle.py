@@ -179,20 +179,3 @@ def test_partially_initialized_cluster_is_recreated(server: EmbeddedPostgres, di
 def test_make_postgres_fixture_creates_separate_servers(make_postgres: Callable[[], EmbeddedPostgres]) -> None:
     first, second = make_postgres(), make_postgres()
     assert first.start().socket_directory != second.start().socket_directory
-
-
-@pytest.mark.parametrize(
-    ("name", "value"),
-    [
-        ("PGOPTIONS", "-c search_path=app"),
-        ("PGHOSTADDR", "not-an-address"),
-        ("PGCHANNELBINDING", "require"),
-        ("PGGSSENCMODE", "require"),
-    ],
-)
-def test_variables_for_another_server_are_ignored(
-    server: EmbeddedPostgres, monkeypatch: pytest.MonkeyPatch, name: str, value: str
-) -> None:
-    monkeypatch.setenv(name, value)
-    with psycopg.connect(server.start().dsn) as connection:
-        assert connection.execute("SELECT current_schema()").fetchone() == ("public",)
