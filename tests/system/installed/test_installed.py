@@ -85,7 +85,8 @@ def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
     assert not list(tmp_path.rglob("*orderwright*former*"))
 
 
-def test_the_wheel_delivers_the_orders_of_a_file(installed: Environment, tmp_path: Path) -> None:
+def test_the_wheel_delivers_the_orders_of_a_file(installed: Environment, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PGOPTIONS", "-c search_path=app")  # a developer's setting for another server
     order_file(tmp_path / "orders.jsonl", 3)
     assert "3 orders in" in installed.run(
         "orderwright", "demo", "--orders", "orders.jsonl", "--workers", "1", at=tmp_path, within_s=180
