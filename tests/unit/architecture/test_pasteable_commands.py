@@ -32,7 +32,7 @@ def test_the_first_pages_use_nothing_that_zsh_reads_differently(page):
 def test_no_shell_block_has_a_comment():
     """Interactive zsh passes a comment to the command as arguments."""
     paths = [*ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*/README.md")]
-    pages = {str(path.relative_to(ROOT)) for path in paths} - {"docs/operations/scaling.md"}
+    pages = {str(path.relative_to(ROOT)) for path in paths}
     assert {page: lines for page in pages if (lines := lines_with(COMMENT, commands_of(page)))} == {}
 
 
