@@ -13,6 +13,7 @@ TESTS = {
     "tests/features/test_counts.py": "",
     "tests/system/test_one.py": "from orderwright.domain.stock import (\n    events,\n    holds,\n)",
     "tests/system/test_two.py": 'from tests.kit.clerk import Clerk\nPAGE = "docs/counts.md"',
+    "tests/system/test_three.py": "from orderwright.testing import Pipeline",
     **{f"tests/system/test_user_{n}.py": "import orderwright.domain.stock.state" for n in range(MAX_USERS)},
 }
 
@@ -28,6 +29,7 @@ TESTS = {
         ("tests/kit/clerk.py", ["tests/system/test_two.py"]),
         ("tests/system/test_one.py", ["tests/system/test_one.py"]),
         ("tests/system/test_deleted.py", []),
+        ("src/orderwright/testing.py", ["tests/system/test_three.py"]),
         ("LICENSE", []),
     ],
 )

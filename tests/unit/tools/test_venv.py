@@ -158,6 +158,14 @@ def test_a_working_environment_without_pip_is_updated(checkout: Checkout) -> Non
     assert "creating" not in checkout.install("test")
 
 
+def test_an_installation_in_progress_is_not_replaced(checkout: Checkout) -> None:
+    checkout.run(FAULT="offline")
+    checkout.add_program("ps", "#!/bin/sh\necho bash tools/venv.sh run")
+    assert "still installing" in checkout.last_line_of_failure()
+    checkout.add_program("ps", "#!/bin/sh\nexit 1")
+    checkout.install()
+
+
 def test_pip_user_is_ignored(checkout: Checkout) -> None:
     checkout.install(PIP_USER="1")
 

@@ -142,12 +142,13 @@ def test_a_silent_channel_delays_only_the_first_new_database(machine: Path, monk
         assert [find_binaries().major for _ in range(2)] == [15, 15]
     _, first, second = logs
     assert "did not answer" in first["reason"]
-    assert "an earlier attempt failed" in second["reason"]
+    assert "an earlier attempt timed out" in second["reason"]
 
 
-def test_a_download_may_take_longer_than_the_wait_for_an_answer(channel: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_download_may_take_longer_than_the_wait_for_an_answer(machine, channel, monkeypatch) -> None:
     import rattler
 
+    install_fake_binaries(machine / "15" / "bin", "15.14")
     install = rattler.install
 
     async def install_an_hour_later(*arguments, **options):
@@ -162,11 +163,14 @@ def test_a_download_may_take_longer_than_the_wait_for_an_answer(channel: Path, m
 
 
 @pytest.mark.parametrize("reason", ["no other server", "existing data", "the marker was deleted"])
-def test_a_failed_download_is_tried_again(
+def test_a_download_that_timed_out_is_tried_again(
     machine: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, reason: str
 ) -> None:
     install_fake_binaries(machine / "15" / "bin", "15.14")
-    find_binaries()
+    with closing(ScriptedServer(Peer.freeze)) as server, monkeypatch.context() as patch:
+        patch.setattr(conda_forge, "_ANSWER_TIMEOUT_S", 0.2)
+        patch.setattr(conda_forge, "CHANNEL", f"{server.url}/conda-forge")
+        find_binaries()
     monkeypatch.setattr(conda_forge, "CHANNEL", make_channel(tmp_path / "channel", "18.7"))
     with capture_logs() as logs:
         assert find_binaries().major == 15
@@ -175,6 +179,13 @@ def test_a_failed_download_is_tried_again(
     if reason == "the marker was deleted":
         Path(logs[-1]["reason"].partition("delete ")[2].removesuffix(" to try again")).unlink()
     assert find_binaries(18 if reason == "existing data" else None).major == 18
+    assert find_binaries().major == 18
+
+
+def test_a_download_that_failed_at_once_is_tried_for_the_next_database(machine, monkeypatch, tmp_path) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
+    assert find_binaries().major == 15
+    monkeypatch.setattr(conda_forge, "CHANNEL", make_channel(tmp_path / "channel", "18.7"))
     assert find_binaries().major == 18
 
 
