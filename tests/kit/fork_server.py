@@ -177,7 +177,7 @@ class ForkServer:
 @cache
 def fork_server() -> ForkServer:
     """Return the shared fork server, which exits with this process."""
-    return ForkServer(Path(tempfile.gettempdir()) / "orderwright-fork-server.log")
+    return ForkServer(Path(tempfile.gettempdir()) / f"orderwright-fork-server-{os.getuid()}.log")
 
 
 def without_settings(environment: Mapping[str, str]) -> dict[str, str]:
