@@ -32,13 +32,13 @@ def treat_standard_output_as_log() -> None:
 
 
 @contextmanager
-def log_above_progress_bar() -> Iterator[None]:
+def log_above_progress_bar(*, is_drawn: bool) -> Iterator[None]:
     """On a terminal, make each log line erase the progress bar, which then redraws itself on the next line.
 
     Unlike Rich's redirection of `sys.stderr`, this covers the log's own stream, and children forked inside the block.
     """
     previous = LineWriter.prefix
-    LineWriter.prefix = _ERASE_LINE if sys.stderr.isatty() else ""
+    LineWriter.prefix = _ERASE_LINE if is_drawn else ""
     try:
         yield
     finally:

@@ -102,6 +102,15 @@ def relative_time(at: datetime, now: datetime | None = None) -> str:
     return "now"
 
 
+def can_draw_bar() -> bool:
+    """Return whether standard error is a terminal that can redraw a line."""
+    if not sys.stderr.isatty():
+        return False
+    from rich.console import Console
+
+    return Console(stderr=True).is_interactive
+
+
 @contextmanager
 def progress(label: str) -> Iterator[ProgressCallback]:
     """Show a progress bar, and yield a callback that takes the completed and total counts.
@@ -115,7 +124,10 @@ def progress(label: str) -> Iterator[ProgressCallback]:
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
     columns = (TextColumn(label), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
-    with log_above_progress_bar(), Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with (
+        log_above_progress_bar(is_drawn=can_draw_bar()),
+        Progress(*columns, console=Console(stderr=True), transient=True) as bar,
+    ):
         task = bar.add_task(label, total=None)
         yield lambda done, total: bar.update(task, completed=done, total=total)
 

@@ -24,7 +24,7 @@ from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.order_file_options import OrderFileOptions
-from orderwright.entrypoints.cli.output import cell
+from orderwright.entrypoints.cli.output import can_draw_bar, cell
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.process_tuning import tune_gc
 
@@ -152,7 +152,7 @@ def _submit(
     if cli.settings.database_connections:  # each child process would open its own connections
         parallel = False
     with (
-        log_above_progress_bar(),
+        log_above_progress_bar(is_drawn=can_draw_bar()),
         cli.runtime() as runtime,
         _process_pool(cli, settings, export) if parallel else nullcontext() as pool,
     ):

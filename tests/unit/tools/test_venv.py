@@ -158,6 +158,14 @@ def test_a_working_environment_without_pip_is_updated(checkout: Checkout) -> Non
     assert "creating" not in checkout.install("test")
 
 
+def test_the_users_own_environment_is_kept(checkout: Checkout) -> None:
+    subprocess.run([checkout.programs / "python3", "-m", "venv"], cwd=checkout.root, check=True)
+    (checkout.site_packages / "own_package.py").touch()
+    checkout.add_python("3.13")
+    checkout.install(PYTHON="python3.13")
+    assert (checkout.site_packages / "own_package.py").exists()
+
+
 def test_an_installation_in_progress_is_not_replaced(checkout: Checkout) -> None:
     checkout.run(FAULT="offline")
     checkout.add_program("ps", "#!/bin/sh\necho bash tools/venv.sh run")

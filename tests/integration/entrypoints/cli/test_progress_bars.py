@@ -50,3 +50,9 @@ def test_a_warning_erases_a_progress_bar_but_no_other_text():
     during, after = visible_warnings(answer_prompts([sys.executable, "-c", PROGRAM], [], env=TERMINAL))
     assert during.startswith("TIME during the bar")
     assert after.startswith("unfinished line TIME after the bar")
+
+
+def test_a_dumb_terminal_gets_no_sequence_that_erases_a_line():
+    screen = answer_prompts([sys.executable, "-c", PROGRAM], [], env=TERMINAL | {"TERM": "dumb"})
+    assert "during the bar" in screen
+    assert ERASE_LINE not in screen
