@@ -157,12 +157,16 @@ MUTANTS: tuple[Mutant, ...] = (
             " AND r.due_at <= clock_timestamp()\n      AND r.crashes",
             "    WHERE r.state = 'ready' AND r.wake_at <= to_timestamp(%(now)s) + %(ahead)s"
             " AND r.due_at <= to_timestamp(%(now)s)\n      AND r.crashes",
-            times=2,
+        ),
+        Edit(
+            JOB_QUEUE_SQL,
+            "statement_timestamp() + %(ahead)s\n                  AND r.due_at <= clock_timestamp()",
+            "to_timestamp(%(now)s) + %(ahead)s\n                  AND r.due_at <= to_timestamp(%(now)s)",
         ),
         Edit(
             JOB_QUEUE,
-            "fetch_all(connection, _SQL[name], arguments)",
-            'fetch_all(connection, _SQL[name], {"now": __import__("time").time(), **arguments})',
+            "fetch_all(connection, _SQL[name], arguments,",
+            'fetch_all(connection, _SQL[name], {"now": __import__("time").time(), **arguments},',
         ),
     ),
     _mutant(
