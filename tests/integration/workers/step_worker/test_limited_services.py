@@ -9,6 +9,7 @@ import pytest
 
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.breakers.worker_interfaces import AllClosed
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.process.core.jobs import Step
@@ -187,7 +188,8 @@ def test_hung_service_does_not_starve_other_services(shop: PostgresPipeline, gat
 def test_hung_call_has_unknown_outcome_and_thread_is_replaced(shop: PostgresPipeline, gate: threading.Event) -> None:
     shop.place("o1", "o2")
     shop.world.after_call[outside.AssessRisk] = lambda: gate.wait(60)
-    worker = shop.worker(threads=1, call_limit=timedelta(milliseconds=300), steps=frozenset({Step.RISK}))
+    retry = RetryTable(default=RetryPolicy(base_s=1e6, cap_s=1e6))  # an early retry would remove the failed job
+    worker = shop.worker(threads=1, call_limit=timedelta(milliseconds=300), steps=frozenset({Step.RISK}), retry=retry)
     with running_workers(worker):
         shop.wake(worker, "o1", "o2")
         await_that(lambda: "RiskAssessed" in shop.event_types("o2"), "another thread makes the next call")
