@@ -115,7 +115,7 @@ class DecryptingGateway:
         if self._links and isinstance(request, NotifyCustomer):
             response = _send_linked_email(send, request)
         elif person.customer_id == encrypted.owner:
-            response = _send_for_guest(send, request, encrypted.owner, self._follows_restore)
+            response = _send_for_guest(send, request, encrypted.owner, self._read_follows_restore)
         else:
             response = send(request)
         return self._without_personal_data(response, request.key, encrypted.owner, person)
@@ -278,6 +278,12 @@ class DecryptingGateway:
             return None
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))
 
+    def _read_follows_restore(self) -> bool:
+        try:
+            return run_blocking(self._follows_restore)
+        except StoreUnavailable as error:
+            raise Transient(f"cannot read the last restore: {error.reason}") from None
+
     def _decrypt(self, encrypted: Sealed) -> Person | None:
         with _key_store_errors():
             person = self._key_store.decrypt_person(encrypted)
@@ -303,8 +309,7 @@ def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustome
     except InvalidResult:
         raise  # this email may have been sent
     except Incident:
-        digest = sha256(dict(request.facts)["status_url"].encode()).hexdigest()[:8]
-        return send(replace(request, key=f"{request.key}:{digest}"))
+        return send(_with_key_for(request, dict(request.facts)["status_url"]))
 
 
 def _send_for_guest(
@@ -321,11 +326,14 @@ def _send_for_guest(
         raise
     except Incident:
         if isinstance(request, AssessRisk) and follows_restore():
-            digest = sha256(pseudonym.encode()).hexdigest()[:8]
-            return send(replace(request, key=f"{request.key}:{digest}"))
+            return send(_with_key_for(request, pseudonym))
         if isinstance(request, NotifyCustomer) and request.details.may_be_resubmitted:
             return Refused(code="already_requested_before_restore")
         raise
+
+
+def _with_key_for(request: AssessRisk | NotifyCustomer, changed_value: str) -> Request:
+    return replace(request, key=f"{request.key}:{sha256(changed_value.encode()).hexdigest()[:8]}")
 
 
 def _key_owner(request: Request) -> str:

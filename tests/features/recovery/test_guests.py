@@ -5,7 +5,9 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.kit.shop.pipeline import RecordingGateway
 
 CUP = {"sku": "cup", "quantity": 1, "amount": 2480}
@@ -60,3 +62,21 @@ def test_an_old_restore_does_not_explain_a_key_conflict(open_shop):
     shop.restart()
     shop.order(CUP, customer_id=None)
     assert "key_reused" in str(shop.dead_letters())
+
+
+def test_a_key_conflict_is_retried_if_the_last_restore_cannot_be_read(open_shop):
+    shop = open_shop()
+    shop.world.services.behave(review_share=1.0)
+    lose_order(shop)
+    errors = [StoreUnavailable("the connection was lost")]
+
+    def follows_restore():
+        if errors:
+            raise errors.pop()
+        return True
+
+    shop.world._outside = DecryptingGateway(shop.router, shop.world.key_store, follows_restore=follows_restore)
+    shop.order(CUP, customer_id=None)
+    assert errors == []
+    assert shop.dead_letters() == {}
+    assert shop.view("o1").order.holds
