@@ -3,7 +3,7 @@
 It also updates the manual's tables of `benchmarks.fleet`. These commands measure the results again:
 
     python -m benchmarks.peers --save benchmarks/results/peers.json
-    python -m benchmarks.fleet --rounds 3 --save benchmarks/results/fleet.json
+    python -m benchmarks.fleet --save benchmarks/results/fleet.json
     python -m benchmarks.replay --orders 100000 --parts custom loop --save benchmarks/results/replay.json
     python -m benchmarks.replay --save benchmarks/results/replay-runner.json
 
