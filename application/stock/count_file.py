@@ -81,7 +81,7 @@ class CountFile:
     names: ColumnNames = field(default_factory=ColumnNames)
     warnings: list[str] = field(default_factory=list)
     rows_without_sku: int = 0
-    has_total: bool = False
+    totals: Sequence[StockRow] = ()
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows, including negative ones and those with a `problem`.
@@ -112,7 +112,7 @@ class CountFile:
             )
             yield from table
             self.rows_without_sku = table.rows_without_sku
-            self.has_total = table.has_total
+            self.totals = table.totals
             return
         reserved = dict(self.reserved or {})
         rows = list(self._export_rows(layout))
