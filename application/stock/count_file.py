@@ -41,6 +41,7 @@ from orderwright.application.stock.stock_csv import (
     StockRow,
     StockTable,
     describe_no_quantity,
+    units_of_total,
 )
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -81,7 +82,8 @@ class CountFile:
     names: ColumnNames = field(default_factory=ColumnNames)
     warnings: list[str] = field(default_factory=list)
     rows_without_sku: int = 0
-    totals: Sequence[StockRow] = ()
+    units_without_sku: int = 0
+    totals: list[StockRow] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows, including negative ones and those with a `problem`.
@@ -112,6 +114,7 @@ class CountFile:
             )
             yield from table
             self.rows_without_sku = table.rows_without_sku
+            self.units_without_sku = table.units_without_sku
             self.totals = table.totals
             return
         reserved = dict(self.reserved or {})
@@ -153,6 +156,10 @@ class CountFile:
                         encoded = parse_id(cell, "sku", record.location, is_escaped=True)
                         yield StockRow(record.location, place, encoded, 0, {}, reason)
                         continue
+                if TOTAL.fullmatch(sku):
+                    self.totals.append(StockRow(record.location, "", sku, units_of_total(quantity), {}))
+                elif not sku or BLANK.fullmatch(sku):
+                    self.units_without_sku += units_of_total(quantity)
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     table.skip(record.location, f"{subject} {reason}")
