@@ -41,6 +41,7 @@ from orderwright.application.stock.stock_csv import (
     StockRow,
     StockTable,
     describe_no_quantity,
+    units_in_sum,
     units_of_total,
 )
 from orderwright.domain.errors import CommandRefused
@@ -159,7 +160,7 @@ class CountFile:
                 if TOTAL.fullmatch(sku):
                     self.totals.append(StockRow(record.location, "", sku, units_of_total(quantity), {}))
                 elif not sku or BLANK.fullmatch(sku):
-                    self.units_without_sku += units_of_total(quantity)
+                    self.units_without_sku += units_in_sum(quantity)
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     table.skip(record.location, f"{subject} {reason}")
