@@ -27,7 +27,8 @@ RELEASE_0_6_0 = "a30241fe"
 RELEASE_0_7_0 = "b423f0e2"
 RELEASE_0_8_0 = "9600ac68"
 RELEASE_0_9_0 = "c594b854"
-PREVIOUS_RELEASE = RELEASE_0_9_0
+RELEASE_0_10_0 = "5a7068ee"
+PREVIOUS_RELEASE = RELEASE_0_10_0
 """The release that must run side by side with this checkout."""
 STORED_FORMATS = {
     1: FIRST_RELEASE,

@@ -20,7 +20,7 @@ from tests.kit.servers.selection import new_rabbitmq
 from tests.kit.waiting import await_that
 from tests.system.upgrade.installation import Installation
 from tests.system.upgrade.load_balancer import LoadBalancer
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, RELEASE_0_9_0, Release, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
 from tests.system.upgrade.traffic import (
     IN_STOCK,
     PRICE,
@@ -163,11 +163,8 @@ def supply_backorders(release, orders, sku):
 
 
 def check_doctor(release):
-    ignored = set(IGNORED_CHECKS)
-    if isinstance(release.program, Release) and PREVIOUS_RELEASE == RELEASE_0_9_0:
-        ignored.add("broker owner")  # 0.9.0 can report the consumers of workers that have just started
     failures = [finding for finding in release.query("doctor") if finding["state"] == "fail"]
-    assert {finding["check"] for finding in failures} <= ignored, str(failures)
+    assert {finding["check"] for finding in failures} <= IGNORED_CHECKS, str(failures)
 
 
 def switch(fleet, traffic, source, target, sku):
