@@ -176,4 +176,12 @@ def to_json(order: Document) -> bytes:
     """Return the order as JSON, without validating it. Raises `Refusal` if a value is not serializable."""
     if isinstance(order, Mapping):
         return encode_order(order)
-    return order.encode(errors="surrogatepass") if isinstance(order, str) else bytes(cast("bytes", order))
+    if isinstance(order, str):
+        return order.encode(errors="surrogatepass")
+    try:
+        return bytes(cast("bytes", order))  # also accepts a `bytearray` or a `memoryview`
+    except (TypeError, ValueError):
+        raise TypeError(
+            f"an order must be a dict, or JSON as str or bytes, not {type(order).__name__}; convert it first, "
+            "for example with model_dump(), dataclasses.asdict() or to_dict()"
+        ) from None

@@ -10,9 +10,10 @@ A transport sends the orders, either directly to the database or through the bro
 """
 
 import os
+import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from concurrent.futures import Future
 from contextlib import suppress
 from types import TracebackType
@@ -37,6 +38,7 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.redaction import redact_repr
 from orderwright.entrypoints.client.redirection import Redirection
+from orderwright.entrypoints.client.unread_outcomes import UnreadOutcomes
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -60,6 +62,7 @@ class OrderProducer:
     def __init__(self, door: "Transport") -> None:
         self._transport = door
         self._redirection: Redirection[OrderProducer] | None = None
+        self._unread = UnreadOutcomes()
 
     @classmethod
     def connect(cls, url: str | None = None) -> Self:
@@ -112,6 +115,9 @@ class OrderProducer:
     def submit_many(self, orders: Iterable[Document]) -> Iterator[Outcome]:
         """Submit orders in batches of 100. Orders are sent only as the returned iterator is consumed.
 
+        Loop over the result, or pass it to `list`. If you never start to read it, no order is sent: you get a
+        `RuntimeWarning`, and `close` raises an error.
+
         Args:
             orders: The orders, each as a mapping, or as JSON text or bytes.
 
@@ -122,12 +128,21 @@ class OrderProducer:
             Transient: A batch failed, with the same errors and timeouts as in `submit`. Resubmit from the first order
                 that has no outcome.
         """
-        for batch in batches(orders, BATCH_SIZE):
-            yield from self._submit(batch)
+        outcomes = (outcome for batch in batches(orders, BATCH_SIZE) for outcome in self._submit(batch))
+        if isinstance(orders, Sized) and len(orders) == 0:  # `zip([], producer.submit_many([]))` never reads it
+            return outcomes
+        return self._unread.track(outcomes)
 
     def close(self) -> None:
-        """Close the connections that this process opened."""
+        """Close the connections that this process opened.
+
+        Raises:
+            Misconfigured: The program never started to read a result of `submit_many`, so those orders were not sent.
+                While another exception is being handled, there is only a warning.
+        """
         self._transport.close()
+        if sys.exception() is None:
+            self._unread.raise_if_any()
 
     def __enter__(self) -> Self:
         return self
@@ -136,6 +151,8 @@ class OrderProducer:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+        if error is None:  # the `with` block can be inside an `except` block
+            self._unread.raise_if_any()
 
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:
         if self._redirection and (substitute := self._redirection.substitute()):

@@ -1,6 +1,8 @@
 """Check the outcomes and exceptions that the docstrings of `OrderProducer` describe."""
 
 import re
+import subprocess
+import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -48,6 +50,39 @@ def test_submit_many_is_lazy(database: str) -> None:
         assert placed(database) == []
         next(outcomes)
         assert len(placed(database)) == 100
+
+
+@pytest.mark.parametrize(
+    ("statements", "code", "report"),
+    [
+        ("with producer: outcomes = producer.submit_many(orders)", 1, "Misconfigured"),
+        ("outcomes = producer.submit_many(orders); producer.close()", 1, "Misconfigured"),
+        ("producer.submit_many(orders)", 0, "RuntimeWarning"),
+        ("outcomes = producer.submit_many(orders)", 0, "RuntimeWarning"),
+    ],
+)
+def test_a_script_that_never_reads_the_outcomes_is_told_so(database, statements, code, report):
+    start = f"import orderwright; producer = orderwright.OrderProducer.connect(); orders = [{document()!r}]"
+    result = subprocess.run(
+        [sys.executable, "-c", f"{start}\n{statements}"], capture_output=True, text=True, check=False
+    )
+    assert result.returncode == code
+    assert result.stderr.count(f"{report}: OrderProducer.submit_many sent no order") == 1
+    assert placed(database) == []
+
+
+def test_a_forked_child_does_not_report_the_result_that_its_parent_reads(database):
+    script = f"""
+import os, orderwright
+with orderwright.OrderProducer.connect() as producer:
+    outcomes = producer.submit_many([{document(order_id="SHOP-1")!r}])
+    if os.fork():
+        assert os.wait()[1] == 0
+        list(outcomes)
+"""
+    result = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert "submit_many" not in result.stderr
+    assert placed(database) == ["SHOP-1"]
 
 
 def submit(url: str | None = None, **changes: object) -> None:
