@@ -1,10 +1,11 @@
-"""Supported ISO 4217 currency codes and their number of decimal places.
+"""Supported ISO 4217 currency codes, their number of decimal places, and the context for decimal arithmetic.
 
 Precious metals, bond units, fund codes, `XTS` (testing) and `XXX` (no currency) are omitted because goods are not
 priced in them.
 """
 
 from collections.abc import Mapping
+from decimal import ROUND_HALF_EVEN, Context, DivisionByZero, InvalidOperation, Overflow
 from types import MappingProxyType
 
 _NO_DECIMALS = "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF"
@@ -24,3 +25,16 @@ EXPONENTS: Mapping[str, int] = MappingProxyType(
         for code in codes.split()
     }
 )
+
+DECIMAL_CONTEXT = Context(
+    prec=60,
+    rounding=ROUND_HALF_EVEN,
+    Emin=-999_999,
+    Emax=999_999,
+    clamp=0,
+    traps=[DivisionByZero, InvalidOperation, Overflow],
+)
+"""All decimal arithmetic uses this context, because the thread's context and the defaults belong to the shop's code.
+
+With the shop's `getcontext().prec = 6`, for example, 12345.67 would become 12345.70.
+"""

@@ -7,9 +7,10 @@ interpretation produces that total, the module rejects the order.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from typing import Any
 
+from orderwright.domain.currencies import DECIMAL_CONTEXT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Money, format_money, spread
@@ -140,8 +141,9 @@ def _included_tax_on_goods(amounts: ExportedAmounts, tax: int, goods: int, shipp
     """Return the goods' part of the included tax. Unless the export shows otherwise, shipping has the same rate."""
     if amounts.shipping_tax > 0:
         return max(tax - amounts.shipping_tax, 0)
-    if abs(goods * amounts.tax_percent / (100 + amounts.tax_percent) - tax) <= len(amounts.lines):
-        return tax
+    with localcontext(DECIMAL_CONTEXT):
+        if abs(goods * amounts.tax_percent / (100 + amounts.tax_percent) - tax) <= len(amounts.lines):
+            return tax
     return tax * goods // (goods + shipping)
 
 

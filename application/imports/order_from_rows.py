@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from typing import Any
 from unicodedata import normalize
 
@@ -14,6 +14,7 @@ from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import REMOVED_LINE_STATUSES, Details, ExportedOrder, SkipReason
+from orderwright.domain.currencies import DECIMAL_CONTEXT
 from orderwright.domain.errors import CommandRefused
 
 Cells = Sequence[str]
@@ -187,7 +188,8 @@ class TableOrder(ExportedOrder):
     def _tax_percent(self) -> Decimal:
         """Add up the rates in tax names such as `VAT 15%`."""
         matches = map(_PERCENTAGE.search, set(self._values("tax_rate")))
-        return sum((Decimal(match[1].replace(",", ".")) for match in matches if match), Decimal(0))
+        with localcontext(DECIMAL_CONTEXT):
+            return sum((Decimal(match[1].replace(",", ".")) for match in matches if match), Decimal(0))
 
     def _add_row_charges(self, amounts: ExportedAmounts, rows: Sequence[Cells]) -> None:
         column, fees = self._layout.line.get, 0

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, tzinfo
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from functools import lru_cache
 
 from orderwright.application.amounts import (
@@ -19,7 +19,7 @@ from orderwright.application.amounts import (
     possible_numbers,
 )
 from orderwright.application.files.csv_cells import refuse_error_value
-from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.currencies import DECIMAL_CONTEXT, EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
 _FORMATTED_ID = re.compile(r"[0-9]{1,3}(,[0-9]{3})+(\.0+)?|[0-9]{3,}[.,]00?")
@@ -46,7 +46,7 @@ def parse_quantity(text: str, field: str, decimal: str = "") -> int:
     if not text:
         raise CommandRefused("is missing", field=field)
     number, *others = possible_numbers(text, decimal, field)
-    if others or number % 1:
+    if others or number != int(number):
         raise CommandRefused(f"must be a whole number without separators, not {text[:10]}", field=field)
     return int(number)
 
@@ -120,7 +120,8 @@ class JsonObject:
     def amount(self, key: str, currency: str) -> int:
         value = self.values.get(key)
         is_number = isinstance(value, float | Decimal) and abs(float(value)) < 10**15  # its text may have an exponent
-        text = f"{value:.10f}" if is_number else self.text(key)
+        with localcontext(DECIMAL_CONTEXT):
+            text = f"{value:.10f}" if is_number else self.text(key)
         return parse_spreadsheet_amount(text, currency, self._path + key, ".")
 
     def quantity(self, key: str) -> int:

@@ -16,7 +16,7 @@ from orderwright.application.reports.movements import MovementRow, movement_rows
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.sales import SalesRow, sales_rows
 from orderwright.application.reports.sales_journal import SALES_EVENTS
-from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.currencies import DECIMAL_CONTEXT, EXPONENTS
 
 
 class Limit(NamedTuple):
@@ -101,7 +101,7 @@ def summarize_sales(
 
 
 def _minor_units(amount: Decimal | None, currency: str) -> int:
-    return int(amount.scaleb(EXPONENTS.get(currency, 2))) if amount else 0
+    return int(amount.scaleb(EXPONENTS.get(currency, 2), DECIMAL_CONTEXT)) if amount else 0
 
 
 def _count_events(store: HistoryStore, period: Period, now: datetime) -> Iterator[int]:

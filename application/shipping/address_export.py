@@ -16,6 +16,7 @@ from orderwright.application.shipping.batch_types import XLSX
 from orderwright.application.shipping.label_defaults import LabelDefaults
 from orderwright.application.shipping.packer_question import reason_not_to_pack
 from orderwright.application.shipping.parcel_references import parcel_reference
+from orderwright.domain.currencies import DECIMAL_CONTEXT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import BuyLabel
@@ -90,7 +91,7 @@ def address_row(view: OrderView, number: int, keys: Decryptor, defaults: LabelDe
         country=to.country,
         email=person.email,
         phone=Verbatim(person.phone) if _PHONE_NUMBER.fullmatch(person.phone) else person.phone,
-        weight_kg=str(Decimal(request.weight_g).scaleb(-3)) if request.weight_g else "",
+        weight_kg=str(Decimal(request.weight_g).scaleb(-3, DECIMAL_CONTEXT)) if request.weight_g else "",
         weight_g=str(request.weight_g or ""),
         length_cm=length,
         width_cm=width,

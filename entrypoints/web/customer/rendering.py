@@ -12,7 +12,6 @@ from importlib.resources import files
 from pathlib import Path
 from string import Formatter
 
-from babel.units import format_unit
 from jinja2 import DictLoader
 
 from orderwright.application.customer_page.content import AwaitedPayment, CustomerReturn, Item, OrderContent, Parcel
@@ -20,6 +19,7 @@ from orderwright.application.files.html_templates import html_environment
 from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
 from orderwright.application.queries.locale_formatting import (
     amount,
+    format_days,
     format_deadline,
     format_long_date,
     language_fallbacks,
@@ -101,7 +101,7 @@ class PageRenderer:
             date=day,
             deadline=lambda moment: format_deadline(moment.astimezone(self._settings.zone), locale_),
             money=lambda value: amount(value.amount, value.currency, locale_),
-            days=lambda count: format_unit(count, "duration-day", locale=locale_),
+            days=lambda count: format_days(count, locale_),
             country=lambda code: locale_.territories.get(code, code),
             town_line=town_line,
         )

@@ -5,7 +5,7 @@ from typing import Annotated
 
 from pydantic import AwareDatetime, Field, JsonValue
 
-from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.currencies import DECIMAL_CONTEXT, EXPONENTS
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.responses import Currency, ResponseModel, TrackingUrl
@@ -36,7 +36,8 @@ class Rate(ResponseModel):
     @property
     def cost(self) -> Money:
         """The price, or zero if it is unknown."""
-        minor_units = Decimal(0 if self.is_nominal else self.rate).scaleb(EXPONENTS.get(self.currency, 2))
+        price = Decimal(0 if self.is_nominal else self.rate)
+        minor_units = price.scaleb(EXPONENTS.get(self.currency, 2), DECIMAL_CONTEXT)
         return Money(amount=int(minor_units.to_integral_value(ROUND_HALF_UP)), currency=self.currency)
 
 

@@ -3,11 +3,12 @@
 import re
 import time
 from contextlib import suppress
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from math import inf
 
 from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.shops.api import RefundRequest
+from orderwright.domain.currencies import DECIMAL_CONTEXT
 from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.values import major_units, spread
 from orderwright.infrastructure.shops.woocommerce.client import Client, Resource
@@ -80,11 +81,12 @@ def _item(line: JsonObject, currency: str, amount: int) -> Resource:
 
     The shop rounds the line's tax and each rate's part separately, so the parts only give the proportions.
     """
-    total_tax = Decimal(line.text("total_tax") or 0)
-    gross = Decimal(line.text("total") or 0) + total_tax
-    rates = {int(tax.text("id")): Decimal(tax.text("total")) for tax in line.children("taxes") if tax.text("total")}
-    weights = [int(abs(part).scaleb(_TAX_DECIMALS)) for part in rates.values()]
-    tax = round(amount * total_tax / gross) if gross and any(weights) else 0
+    with localcontext(DECIMAL_CONTEXT):
+        total_tax = Decimal(line.text("total_tax") or 0)
+        gross = Decimal(line.text("total") or 0) + total_tax
+        rates = {int(tax.text("id")): Decimal(tax.text("total")) for tax in line.children("taxes") if tax.text("total")}
+        weights = [int(abs(part).scaleb(_TAX_DECIMALS)) for part in rates.values()]
+        tax = round(amount * total_tax / gross) if gross and any(weights) else 0
     taxes = dict(zip(rates, spread(tax, weights), strict=True))
     return {
         "id": int(line.text("id")),
