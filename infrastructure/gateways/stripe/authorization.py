@@ -35,7 +35,7 @@ A = TypeVar("A")
 
 LOOK_BACK = timedelta(days=30)
 """How far back a status lookup searches. No authorization stays unresolved for longer."""
-_MULTICAPTURE: Fields = {"payment_method_options[card][request_multicapture]": "if_available"}
+MULTICAPTURE: Fields = {"payment_method_options[card][request_multicapture]": "if_available"}
 _AMOUNT_ERROR_CODES = frozenset({"amount_too_small", "amount_too_large"})
 
 
@@ -88,7 +88,7 @@ class Authorizer:
             "confirm": "true",
             "off_session": "true",
             "error_on_requires_action": "true",
-            **(_MULTICAPTURE if multicapture else {}),
+            **(MULTICAPTURE if multicapture else {}),
             **tags.authorization_fields(request.order_id, request.key),
             **WITH_CHARGE,
         }

@@ -134,7 +134,7 @@ def stripe_gateway(
 ) -> StripeGateway:
     """Create a Stripe gateway. Raise `Misconfigured` if the secret key is malformed.
 
-    `deadline_s` applies to each API call; an operation makes up to five and a status lookup up to five. `threads=0`
+    `deadline_s` applies to each API call; an operation makes up to six and a status lookup up to five. `threads=0`
     means a single caller. `multicapture` is the setting `stripe_multicapture`.
     """
     return StripeGateway(

@@ -9,7 +9,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.streams import fulfillment_id
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
-from orderwright.infrastructure.gateways.stripe.authorization import Authorizer
+from orderwright.infrastructure.gateways.stripe.authorization import MULTICAPTURE, Authorizer
 from orderwright.infrastructure.gateways.stripe.client import Client, Fields, KeyRefused, require_success
 from orderwright.infrastructure.gateways.stripe.objects import Resource
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
@@ -39,11 +39,13 @@ class StripeSandbox:
 
     def checks(self) -> Sequence[Check]:
         return (
-            Check("A card that the checkout saved pays for an order in two parcels", self._check_split_order),
+            Check(
+                "A payment with line items and a saved card pays for an order in two parcels", self._check_split_order
+            ),
             Check("A saved card can be charged, whether or not the account has multicapture", self._check_multicapture),
         )
 
-    def _check_split_order(self, runner: CheckRunner) -> None:
+    def _check_split_order(self, runner: CheckRunner, *, multicapture: bool = False) -> None:
         """Pay as the manual's checkout does, and then authorize and capture for each parcel as a worker does."""
         checkout: Fields = {
             "amount": to_stripe(runner.money(2 * _PARCEL_VALUE)),
@@ -53,15 +55,22 @@ class StripeSandbox:
             "allowed_payment_method_types[]": "card",
             "payment_method_options[card][capture_method]": "manual",
             "payment_method_options[card][setup_future_usage]": "off_session",
+            "amount_details[line_items][0][product_name]": "Orderwright services check",
+            "amount_details[line_items][0][unit_cost]": to_stripe(runner.money(_PARCEL_VALUE)),
+            "amount_details[line_items][0][quantity]": 1,
+            "amount_details[shipping][amount]": to_stripe(runner.money(_PARCEL_VALUE)),
+            **(MULTICAPTURE if multicapture else {}),
             "confirm": "true",
         }
         token = self._create("payment_intents", checkout)
         order = runner.new_order_id()
+        authorized: outside.PaymentAuthorized | None = None
         for parcel, unpaid in enumerate((2 * _PARCEL_VALUE, _PARCEL_VALUE), start=1):
             request = outside.AuthorizePayment(
                 key=f"{order}:auth:{parcel}", order_id=order, amount=runner.money(unpaid), token=token
             )
-            authorized = runner.expect(request, outside.PaymentAuthorized)
+            if authorized is None or not multicapture:
+                authorized = runner.expect(request, outside.PaymentAuthorized)
             capture = outside.CapturePayment(
                 key=f"{fulfillment_id(order, parcel)}:capture:1",
                 authorization=authorized.reference,
@@ -87,6 +96,7 @@ class StripeSandbox:
         if response.one_capture:
             advice = "; set stripe_multicapture = false" if self._multicapture else ""
             return Observation(f"the account has no multicapture, so your checkout must not request it{advice}")
+        self._check_split_order(runner, multicapture=True)
         advice = "" if self._multicapture else "; if it does in live mode too, set stripe_multicapture = true"
         return Observation(f"the account has multicapture in test mode{advice}")
 

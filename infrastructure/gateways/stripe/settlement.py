@@ -6,6 +6,11 @@ feature (multicapture).
 A payment without multicapture allows only one capture, after which Stripe releases the rest of the authorized amount.
 For such a payment, Stripe rejects a request to keep the authorization open (`final_capture=false`).
 
+Stripe rejects a partial capture of a payment with line items, which Checkout payments can have
+(/payments/payment-line-items). Orderwright then repeats the capture without them. It cannot always omit them: a later
+multicapture must not add `amount_details`, and a full capture needs them for lower interchange fees. The first request
+must also stay as release 0.10.0 sends it, because both releases use the same idempotency key.
+
 A void releases the uncaptured amount.
 
 Stripe may report a refund as successful and then, days later, change its status to failed. In that case, Stripe sends a
@@ -21,7 +26,7 @@ from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
-from orderwright.domain.errors import Transient
+from orderwright.domain.errors import Incident, Transient
 from orderwright.domain.outside import (
     CapturePayment,
     PaymentCaptured,
@@ -41,6 +46,8 @@ from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Pro
 from orderwright.infrastructure.gateways.stripe.payment_state import intent_of
 
 _REFUND_POLL_INTERVAL = timedelta(hours=6)
+_NO_VALIDATION: Fields = {"amount_details[enforce_arithmetic_validation]": "false"}
+_NO_DETAILS: Fields = {f"amount_details[{part}]": "" for part in ("line_items", "tax", "shipping", "discount_amount")}
 
 _WRONG_STATE = frozenset({"payment_intent_unexpected_state", "charge_already_captured"})
 """Codes which mean that the payment has already changed state, possibly through an earlier attempt."""
@@ -49,7 +56,9 @@ _BUSINESS_CODES = _WRONG_STATE | {
     "balance_insufficient",
     "charge_already_refunded",
     "charge_disputed",
+    "charge_not_refundable",
 }
+"""`return_intent_already_processed` is not a refusal, because the customer may have received the refund."""
 _TRANSLATED_CODES = {
     "refund_disputed_payment": "charge_disputed",
     "amount_too_large": "amount_exceeds_authorized",
@@ -67,7 +76,7 @@ def capture(client: Client, request: CapturePayment, now: datetime) -> PaymentCa
             return result
         if current.supports_multicapture:
             extra_fields["final_capture"] = "false"
-    intent = client.send(f"{path}/capture", to_stripe_key(request.key), {**fields, **extra_fields}, Intent)
+    intent = _send_capture(client, path, request.key, {**fields, **extra_fields})
     if not isinstance(intent, Problem):
         return _captured(intent, request)
     result = (
@@ -128,6 +137,32 @@ def find_refund(client: Client, request: RefundPayment) -> PaymentRefunded | Ref
         if stripe_refund.metadata.get(metadata.KEY) == to_stripe_key(request.key):
             return _refund_outcome(stripe_refund)
     return None
+
+
+def _send_capture(client: Client, path: str, key: str, fields: Fields) -> Intent | Problem:
+    """Send the capture, and repeat it without line items if Stripe rejects its parameters.
+
+    The second request uses the same idempotency key, unless Stripe has stored the rejection under it. Either way, the
+    key stays in use. Otherwise a delayed copy of the first request would succeed as a further multicapture.
+    """
+    try:
+        intent = client.send(f"{path}/capture", to_stripe_key(key), fields, Intent)
+    except Incident:  # an earlier attempt sent the second request; any other difference raises the error again
+        return client.send(f"{path}/capture", to_stripe_key(key), _without_line_items(client, path, fields), Intent)
+    if not isinstance(intent, Problem) or _is_business_error(intent):  # Stripe documents no code for line items
+        return intent
+    fields = _without_line_items(client, path, fields)
+    try:
+        return client.send(f"{path}/capture", to_stripe_key(key), fields, Intent)
+    except Incident:
+        return client.send(f"{path}/capture", to_stripe_key(f"{key}:plain"), fields, Intent)
+
+
+def _without_line_items(client: Client, path: str, fields: Fields) -> Fields:
+    """Unset the line items. PayPal does not accept them in a capture, so it only skips their validation."""
+    charge = client.find(path, Intent, WITH_CHARGE).latest_charge
+    is_paypal = charge and charge.payment_method_details and charge.payment_method_details.type == "paypal"
+    return {**fields, **_NO_VALIDATION, **({} if is_paypal else _NO_DETAILS)}
 
 
 def _capture_outcome(intent: Intent, request: CapturePayment, now: datetime) -> PaymentCaptured | Refused | None:
@@ -191,12 +226,14 @@ def _refund_outcome(stripe_refund: Refund) -> PaymentRefunded | Refused | Pendin
     return PaymentRefunded(reference=stripe_refund.id, amount=from_stripe(stripe_refund.amount, stripe_refund.currency))
 
 
+def _is_business_error(problem: Problem) -> bool:
+    return problem.type == "card_error" or problem.code in _BUSINESS_CODES or problem.code in _TRANSLATED_CODES
+
+
 def _to_rejection(problem: Problem) -> Refused:
     """Convert a business error to `Refused`. Raise `Poison` for any other error (/error-codes)."""
-    if problem.code in _TRANSLATED_CODES:
-        return Refused(code=_TRANSLATED_CODES[problem.code])
-    if problem.type == "card_error" or problem.code in _BUSINESS_CODES:
-        return Refused(code=problem.reason)
+    if _is_business_error(problem):
+        return Refused(code=_TRANSLATED_CODES.get(problem.code or "", problem.reason))
     if problem.param == "amount":  # Stripe has no error code for a refund that exceeds the balance
         return Refused(code="amount_exceeds_captured")
     return require_success(problem)

@@ -41,8 +41,10 @@ def pay(store: ObjectStore, object_id: str, method: str) -> StripeObject:
     session = _get_open(store, object_id)
     if session["mode"] == "subscription":
         return _subscribe(store, session, method)
+    item = request_bodies.LineItem(product_name="Checkout", unit_cost=session["amount_total"], quantity=1)
     body = request_bodies.CreateIntent(
         amount=session["amount_total"],
+        amount_details=request_bodies.AmountDetails(line_items=[item]),  # Stripe does not say when Checkout omits them
         currency=session["currency"],
         customer=session["customer"],
         payment_method=method,

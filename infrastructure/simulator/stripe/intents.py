@@ -1,6 +1,6 @@
 """Create, confirm, capture and cancel payments (PaymentIntents) in the fake Stripe server."""
 
-from orderwright.infrastructure.simulator.stripe import radar, request_bodies, reversals
+from orderwright.infrastructure.simulator.stripe import line_items, radar, request_bodies, reversals
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, option_for, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
@@ -14,6 +14,7 @@ def create(store: ObjectStore, body: request_bodies.CreateIntent) -> StripeObjec
         store.get("customer", body.customer)
     if body.payment_method:
         _check_method(get_card(store, body.payment_method), body.amount, body.allowed_payment_method_types)
+    amount_details = line_items.validate({}, body.amount_details, body.amount)
     intent = store.add(
         "pi",
         "payment_intent",
@@ -37,6 +38,7 @@ def create(store: ObjectStore, body: request_bodies.CreateIntent) -> StripeObjec
         setup_future_usage=body.setup_future_usage,
         status="requires_confirmation" if body.payment_method else "requires_payment_method",
     )
+    store.amount_details[intent["id"]] = amount_details
     intent["client_secret"] = f"{intent['id']}_secret_of_nobody"
     store.emit_event("payment_intent.created", intent)
     if body.confirm:
@@ -86,6 +88,8 @@ def capture(store: ObjectStore, object_id: str, body: request_bodies.CaptureInte
         raise invalid_request(
             "final_capture=false needs multicapture, which this payment does not have", param="final_capture"
         )
+    if amount:
+        line_items.capture(store, intent, body, amount)
     intent["metadata"].update(body.metadata)
     charge["amount_captured"] += amount
     intent["amount_received"] += amount

@@ -66,8 +66,50 @@ class ListEvents(Page):
     types: Annotated[list[str], Field(max_length=20)] = []
 
 
+class Tax(BaseModel):
+    total_tax_amount: int = 0
+
+
+class Shipping(BaseModel):
+    amount: int = 0
+
+
+class LineItem(BaseModel):
+    product_name: str
+    unit_cost: int
+    quantity: int
+    discount_amount: int = 0
+    tax: Tax = Tax()
+
+    @property
+    def total(self) -> int:
+        return self.unit_cost * self.quantity - self.discount_amount + self.tax.total_tax_amount
+
+
+class AmountDetails(BaseModel):
+    """The line items of a payment, and its other parts. An empty string unsets a part."""
+
+    line_items: list[LineItem] | Literal[""] = ""
+    tax: Tax | Literal[""] = ""
+    shipping: Shipping | Literal[""] = ""
+    discount_amount: int | Literal[""] = ""
+    enforce_arithmetic_validation: bool = True
+
+    def amounts(self) -> dict[str, int]:
+        """Return what each part that the request names adds to the total."""
+        amounts = {
+            "line_items": sum(item.total for item in self.line_items or ()),
+            "tax": self.tax.total_tax_amount if self.tax else 0,
+            "shipping": self.shipping.amount if self.shipping else 0,
+            "discount_amount": -(self.discount_amount or 0),
+        }
+        return {name: amount for name, amount in amounts.items() if name in self.model_fields_set}
+
+
 class CreateIntent(Body):
     amount: Amount
+    amount_details: AmountDetails = AmountDetails()
+    payment_details: dict[str, str] = {}
     currency: Annotated[str, StringConstraints(pattern="^[a-z]{3}$")]
     customer: str | None = None
     payment_method: str | None = None
@@ -96,6 +138,7 @@ class ConfirmIntent(Body):
 
 class CaptureIntent(Body):
     amount_to_capture: Annotated[int, Field(ge=0)] | None = None
+    amount_details: AmountDetails = AmountDetails()
     final_capture: bool = True
     metadata: Metadata = {}
 

@@ -29,6 +29,7 @@ class ObjectStore:
     by_type: dict[str, list[StripeObject]] = field(default_factory=lambda: defaultdict(list))
     cards: dict[str, Card] = field(default_factory=dict)
     released: dict[str, int] = field(default_factory=dict)  # by charge, the uncaptured part of `amount_refunded`
+    amount_details: dict[str, dict[str, int]] = field(default_factory=dict)  # by intent, `AmountDetails.amounts()`
     request: StripeObject = field(default_factory=dict)
 
     def now(self) -> int:

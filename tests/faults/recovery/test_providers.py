@@ -21,6 +21,7 @@ from orderwright.infrastructure.gateways.easypost import label_history
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.orders import POT
 from tests.kit.servers.easypost import FakeEasyPost
+from tests.kit.servers.stripe import line_item_fields
 from tests.kit.shop.restorable import STRIPE
 
 
@@ -78,7 +79,7 @@ def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_g
 ):
     shop = open_shop(STRIPE, pots=0)
     shop.stripe.behave(multicapture=multicapture)
-    shop.submit(payment_token=shop.token(kind, **shop.stripe.checkout_options()))
+    shop.submit(payment_token=shop.token(kind, **line_item_fields(4499)))
     shop.receive("pot", 1)
     shop.work()
     original, before = shop.store, (shop.at_stripe(), shop.effects())

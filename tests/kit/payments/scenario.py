@@ -222,6 +222,8 @@ class Scenario:
         for intent in self._select("payment_intent", lambda it: it["amount_capturable"]):
             captured = amount or intent["amount_capturable"]
             fields = {"amount_to_capture": captured, "final_capture": final}
+            if not intent["amount_received"]:
+                fields["amount_details[line_items]"] = ""  # a Checkout payment has them
             self.account.post(f"payment_intents/{intent['id']}/capture", fields)
             self._record_excess_for_edit(intent, captured)
             if intent["id"] in self.new_tokens:

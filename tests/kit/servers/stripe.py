@@ -33,6 +33,18 @@ WEBHOOK_SECRET = "whsec_of_nobody"
 MULTICAPTURE = {"payment_method_options[card][request_multicapture]": "if_available"}
 
 
+def line_item_fields(total: int) -> dict[str, Any]:
+    """Return the fields with which a checkout describes its total as a product, tax, shipping and a discount."""
+    return {
+        "amount_details[line_items][0][product_name]": "Cup",
+        "amount_details[line_items][0][unit_cost]": total - 100,
+        "amount_details[line_items][0][quantity]": 1,
+        "amount_details[tax][total_tax_amount]": 70,
+        "amount_details[shipping][amount]": 50,
+        "amount_details[discount_amount]": 20,
+    }
+
+
 def signed(body: bytes, secret: str = WEBHOOK_SECRET, at: float | None = None) -> str:
     """Build a webhook signature header with Stripe's own library."""
     seconds = int(time.time() if at is None else at)
@@ -89,9 +101,9 @@ class InProcessAccount:
     def get(self, path: str, **fields: Any) -> dict[str, Any]:
         return self._request(f"/v1/{path}?{urlencode(fields)}", "GET")
 
-    def post(self, path: str, fields: dict[str, Any] | None = None) -> dict[str, Any]:
+    def post(self, path: str, fields: dict[str, Any] | None = None, key: str = "") -> dict[str, Any]:
         """Send an API request as the shop would."""
-        return self._request(f"/v1/{path}", "POST", urlencode(fields or {}))
+        return self._request(f"/v1/{path}", "POST", urlencode(fields or {}), key)
 
     def checkout_options(self) -> dict[str, str]:
         """Return the fields with which a checkout requests multicapture, if the account has it."""
@@ -154,8 +166,8 @@ class InProcessAccount:
         """Return all objects of a type, oldest first."""
         return self.handler.all(kind)
 
-    def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
-        response = _InProcessPool(self.handler, SECRET_KEY).request(method, path, body or "")
+    def _request(self, path: str, method: str, body: str | None = None, key: str = "") -> dict[str, Any]:
+        response = _InProcessPool(self.handler, SECRET_KEY).request(method, path, body or "", key)
         if response.status != 200:
             error = HTTPError(path, response.status, response.body.decode(), Message(), None)
             error.close()  # Python 3.14 warns about an unclosed one

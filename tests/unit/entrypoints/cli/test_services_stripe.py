@@ -5,8 +5,10 @@ from datetime import timedelta
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.entrypoints.cli.exit_codes import REFUSED
+from orderwright.entrypoints.cli.exit_codes import FAILED, REFUSED
 from orderwright.entrypoints.cli.registry import app
+from orderwright.infrastructure.simulator.stripe import line_items
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from tests.kit.payments.storage import Bindings
 from tests.kit.servers.stripe import SECRET_KEY
 
@@ -35,8 +37,21 @@ def test_the_check_says_what_the_account_supports(stripe_account, behavior, sett
     stripe_account.behave(**behavior)
     result = check(stripe_account, multicapture=setting)
     assert result.exit_code == 0, result.output
-    assert "ok    A card that the checkout saved pays for an order in two parcels" in result.stdout
+    assert "ok    A payment with line items and a saved card pays for an order in two parcels" in result.stdout
     assert result.stdout.rstrip().endswith(ending)
+
+
+@pytest.mark.parametrize("multicapture", [False, True])
+def test_the_check_fails_if_stripe_rejects_a_partial_capture_with_line_items(stripe_account, monkeypatch, multicapture):
+    def reject(store, intent, body, amount):
+        if store.amount_details[intent["id"]] and body.final_capture != multicapture:
+            raise invalid_request("The line items do not add up.")
+
+    monkeypatch.setattr(line_items, "capture", reject)
+    stripe_account.behave(multicapture=multicapture)
+    result = check(stripe_account, multicapture=multicapture)
+    assert result.exit_code == FAILED
+    assert "The line items do not add up." in result.stdout
 
 
 def test_a_key_that_cannot_create_customers_needs_a_saved_card(stripe_account):

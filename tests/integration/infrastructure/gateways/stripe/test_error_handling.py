@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison, Transient, Unavailable
-from orderwright.domain.outside import PaymentDeclined
+from orderwright.domain.outside import PaymentDeclined, Refused
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway
 from tests.integration.infrastructure.gateways.broken_responses import MAY_HAVE_ACTED
 from tests.kit.servers.scripted_server import ScriptedServer, http_response, respond_with, scripted_server
@@ -97,6 +97,27 @@ def test_errors_are_classified(payload: bytes, error: type[OrderwrightError]) ->
             with pytest.raises(expected) as caught:
                 getattr(gateway, operation)(request)
             assert isinstance(caught.value, OutcomeUnknown) == (expected is OutcomeUnknown)
+
+
+@pytest.mark.parametrize(
+    ("code", "reason"),
+    [
+        ("charge_already_refunded", "charge_already_refunded"),
+        ("charge_disputed", "charge_disputed"),
+        ("charge_not_refundable", "charge_not_refundable"),
+        ("refund_disputed_payment", "charge_disputed"),
+    ],
+)
+def test_a_refund_that_stripe_declines_is_refused(code, reason):
+    script = respond_with(error_response("400 Bad Request", code=code))
+    with scripted_server(script) as server, closing(gateway_for(server)) as gateway:
+        assert gateway.refund(refund("pi_1")) == Refused(code=reason)
+
+
+def test_a_refund_that_may_have_been_paid_is_not_refused():
+    script = respond_with(error_response("400 Bad Request", code="return_intent_already_processed"))
+    with scripted_server(script) as server, closing(gateway_for(server)) as gateway, pytest.raises(Poison):
+        gateway.refund(refund("pi_1"))
 
 
 def test_error_includes_the_request_id(stripe_account: StripeAccount) -> None:

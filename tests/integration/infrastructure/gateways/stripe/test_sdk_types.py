@@ -86,6 +86,8 @@ def is_valid_parameter(value, annotation, owner):
         return any(all(is_valid_parameter(item, kind, owner) for item in value) for kind in types)
     if isinstance(value, dict):
         return any(get_origin(option) is dict or has_parameters(option, value) for option in options)
+    if value == "":  # unsets the parameter
+        return Literal[""] in options or str in options
     listed = {name for option in options if get_origin(option) is Literal for name in get_args(option)} - {""}
     if (int in options and value.isdigit()) or (bool in options and value in {"true", "false"}):
         return True

@@ -11,6 +11,7 @@ from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
 
 CARD = {"currency": "eur", "capture_method": "manual", "confirm": True, "payment_method": "pm_card_visa"}
 MULTICAPTURE = {"card": {"request_multicapture": "if_available"}}
+LINE_ITEMS = {"line_items": [{"product_name": "Cup", "unit_cost": 500, "quantity": 2}]}
 
 
 @pytest.fixture
@@ -46,6 +47,32 @@ def test_multicapture_must_be_enabled_and_requested(client: stripe.StripeClient,
     assert (part.status, part.amount_capturable, part.amount_received) == ("requires_capture", 400, 600)
     done = client.v1.payment_intents.capture(intent.id, {"amount_to_capture": 0, "final_capture": True})
     assert (done.status, done.amount_capturable, done.amount_received) == ("succeeded", 0, 600)
+
+
+def test_line_items_must_add_up_unless_the_request_opts_out(client):
+    with pytest.raises(stripe.InvalidRequestError, match="add up to 1000"):
+        authorize(client, amount=999, amount_details=LINE_ITEMS)
+    intent = authorize(client, amount_details=LINE_ITEMS)
+    with pytest.raises(stripe.InvalidRequestError, match="add up to 1000"):
+        client.v1.payment_intents.capture(intent.id, {"amount_to_capture": 600})
+    params = {"amount_to_capture": 600, "amount_details": {"enforce_arithmetic_validation": False}}
+    assert client.v1.payment_intents.capture(intent.id, params).amount_received == 600
+
+
+def test_only_the_first_multicapture_decides_whether_there_are_line_items(client, stripe_account):
+    stripe_account.behave(multicapture=True)
+    intent = authorize(client, amount_details=LINE_ITEMS, payment_method_options=MULTICAPTURE)
+
+    def capture(**details):
+        params = {"amount_to_capture": 300, "final_capture": False, "amount_details": details}
+        return client.v1.payment_intents.capture(intent.id, params).amount_received
+
+    with pytest.raises(stripe.InvalidRequestError, match="pass or unset"):
+        capture(enforce_arithmetic_validation=False)
+    assert capture(line_items="") == 300
+    with pytest.raises(stripe.InvalidRequestError, match="cannot add"):
+        capture(**LINE_ITEMS)
+    assert capture() == 600
 
 
 def test_a_declined_card_is_a_card_error_with_its_intent(client: stripe.StripeClient) -> None:
