@@ -11,8 +11,9 @@ QUANTITY_HEADERS = ("quantity", "qty", "units", "pieces", "pcs")
 TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?", re.IGNORECASE)
 # Excel and LibreOffice write these labels in pivot tables and subtotals, in English, German and French.
 _SUM = "(?:total|sum|result|summe|ergebnis|somme|résultat)"
-PIVOT_TOTAL = re.compile(rf"((grand |total |summe |gesamt ?|zwischen|sous-){_SUM}|total général):?", re.IGNORECASE)
-SUBTOTAL = re.compile(rf"(.+) {_SUM}|(?:total|somme) (.+)", re.IGNORECASE)  # the group is the SKU or warehouse
+_OVERALL = "(?:grande? |große |total |summe |gesamt ?|zwischen|sous-)"
+PIVOT_TOTAL = re.compile(rf"({_OVERALL}{_SUM}|total général|total general):?", re.IGNORECASE)  # the last is Spanish
+SUBTOTALS = [re.compile(form, re.IGNORECASE) for form in (f"(.+) {_SUM}", "(?:total|somme) (.+)")]
 BLANK = re.compile(r"\((blank|empty|leer|vide)\)", re.IGNORECASE)
 DATE_CELL = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2} 00:00:00")  # as `XlsxLines` writes it
 _INTEGER = re.compile(r"([+-]?\d{1,30})(?:[.,](?:0{1,2}|0{4,10}))?")

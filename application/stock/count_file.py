@@ -84,7 +84,7 @@ class CountFile:
     warnings: list[str] = field(default_factory=list)
     rows_without_sku: int = 0
     units_without_sku: int = 0
-    totals: list[StockRow] = field(default_factory=list)
+    totals: list[tuple[str, int]] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows, including negative ones and those with a `problem`.
@@ -149,7 +149,7 @@ class CountFile:
             if has_names:  # Odoo writes only the name of a product that has no SKU
                 match = _ODOO_PRODUCT.match(sku)
                 cell = sku = match[1] if match else ""
-            for place, quantity in _quantities_by_place(layout, record).items():
+            for place, quantity in _quantities_by_place(layout, record, self.locations).items():
                 reason = _why_no_stock(sku, cell, record.cells[layout.product_type])
                 if not reason and states_no_quantity(quantity):
                     reason = describe_no_quantity(quantity)
@@ -158,12 +158,13 @@ class CountFile:
                         yield StockRow(record.location, place, encoded, 0, {}, reason)
                         continue
                 if TOTAL.fullmatch(sku):
-                    self.totals.append(StockRow(record.location, "", sku, units_of_total(quantity), {}))
+                    self.totals.append((sku, units_of_total(quantity)))
                 elif not sku or BLANK.fullmatch(sku):
                     self.units_without_sku += units_in_sum(quantity)
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
-                    table.skip(record.location, f"{subject} {reason}")
+                    column = f", column {place[:40]!r}" if layout.has_location_columns else ""
+                    table.skip(record.location + column, f"{subject} {reason}")
                     continue
                 name = f"the column {place[:40]!r}" if layout.has_location_columns else "the quantity"
                 units = parse_units(quantity, name, record.location, signed=True)
@@ -190,10 +191,10 @@ class CountFile:
             raise CommandRefused(f"the file has stock at several locations ({names}); {advice}")
         selected = set() if self.locations else set(places)
         for location in self.locations:
-            parts = {place for place in places if f"{place}/".casefold().startswith(f"{location}/".casefold())}
+            parts = {place for place in places if _is_in(place, [location])}
             if not parts:
                 raise CommandRefused(f"the file has no stock at {location!r}; its locations are {names}")
-            selected |= parts  # in Odoo, `WH/Stock/Shelf 1` is a part of `WH/Stock`
+            selected |= parts
         return [row._replace(warehouse=self.warehouse) for row in rows if row.warehouse in selected]
 
 
@@ -294,15 +295,21 @@ def _layout_of(names: Sequence[str]) -> _Layout | None:
     return None
 
 
+def _is_in(place: str, locations: Sequence[str]) -> bool:
+    """Tell whether `locations`, if any, select the place. In Odoo, `WH/Stock/Shelf 1` is a part of `WH/Stock`."""
+    return not locations or any(f"{place}/".casefold().startswith(f"{name}/".casefold()) for name in locations)
+
+
 def _mark_repeats(rows: Sequence[StockRow]) -> list[StockRow]:
     counts = Counter((row.warehouse, row.sku) for row in rows)
     problem = "is in several rows that may show the same goods"
     return [row._replace(problem=problem) if counts[row.warehouse, row.sku] > 1 else row for row in rows]
 
 
-def _quantities_by_place(layout: _Layout, record: Row) -> dict[str, str]:
-    if layout.has_location_columns:
-        return {name: record.cells[name] for name in layout.quantities}
+def _quantities_by_place(layout: _Layout, record: Row, locations: Sequence[str]) -> dict[str, str]:
+    if layout.has_location_columns:  # a cell such as `not stocked` is reported only if its column is selected
+        cells = {name: record.cells[name] for name in layout.quantities}
+        return {name: cell for name, cell in cells.items() if _is_in(name, locations) or not states_no_quantity(cell)}
     filled = [record.cells[name] for name in layout.quantities if record.cells[name]]
     return {record.cells["location"]: filled[0] if filled else ""}
 

@@ -190,6 +190,14 @@ def test_a_sku_that_repeats_at_one_location_of_a_shop_has_no_usable_quantity(rea
     assert "added" not in " ".join(warnings)
 
 
+@pytest.mark.parametrize(("locations", "skipped"), [(["Workshop"], 0), (["Workshop", "Stall"], 1)])
+def test_a_line_that_is_counted_at_one_location_is_not_called_skipped(read, locations, skipped):
+    rows, warnings = read(SHOPIFY_AVAILABLE, locations=locations, reserved={})
+    assert "MAIN POT 5" in rows
+    message = "line 3, column 'Stall': skipped, because POT at Stall has 'not stocked' instead of a quantity"
+    assert warnings == [message] * skipped
+
+
 def test_the_sum_of_numeric_skus_is_no_product(read):
     rows, warnings = read("name,sku,stock\nCup,101,2\nPot,102,3\nTotal,203,5\n")
     assert (rows, warnings) == (["MAIN 101 2", "MAIN 102 3"], ["line 4 was skipped as a totals row"])
