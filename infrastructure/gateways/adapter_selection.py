@@ -20,6 +20,7 @@ from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.provider import (
     MAX_CONNECTIONS,
     AdapterContext,
+    CurrentRates,
     ProductNames,
     ProviderDescription,
 )
@@ -39,10 +40,13 @@ def build_router(  # noqa: PLR0913 - the settings, and each store that an adapte
     product_names: ProductNames | None = None,
     shop_weights: ShopWeights | None = None,
     *,
+    rates: CurrentRates = dict,
     is_live: bool = False,
 ) -> GatewayRouter:
     """Build a router for all services. `is_live` means that a custom one reports live mode. Raises `Misconfigured`."""
-    services = Services(AdapterContext(settings, exit_stack, bindings, shipments, product_names), is_live=is_live)
+    services = Services(
+        AdapterContext(settings, exit_stack, bindings, shipments, product_names, rates), is_live=is_live
+    )
     payments = services.payments()
     return GatewayRouter(
         payments=payments,

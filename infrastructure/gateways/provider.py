@@ -35,6 +35,8 @@ MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurre
 
 ProductNames = Callable[[Iterable[str]], Mapping[str, str]]
 """Looks up the names of decoded SKUs."""
+CurrentRates = Callable[[], Mapping[str, float]]
+"""Returns the live setting `rates`."""
 EventParser = Callable[[Mapping[str, str], bytes], WebhookEvent | None]
 """A `WebhookParser` that returns the stored form of a webhook."""
 
@@ -47,6 +49,7 @@ class AdapterContext(Struct, frozen=True):
     bindings: PaymentBindings | None = None
     shipments: CarrierShipments | None = None
     product_names: ProductNames | None = None
+    rates: CurrentRates = dict
 
 
 class CallLimit(Struct, frozen=True, kw_only=True):

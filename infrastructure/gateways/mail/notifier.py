@@ -11,7 +11,7 @@ label's email, and is sent on its own if that email is late or fails.
 """
 
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
 
@@ -130,6 +130,7 @@ def smtp_notifier(
     *,
     brand: Brand | None = None,
     product_names: ProductNames | None = None,
+    rate: Callable[[], float | None] = lambda: None,
     tls: ssl.SSLContext | None = None,
 ) -> SmtpNotifier:
     """Create a notifier. Raise `Misconfigured` for invalid settings or templates."""
@@ -140,7 +141,7 @@ def smtp_notifier(
     renderer = EmailRenderer(files, shop=sender.name, catalogs=load_catalogs(settings), links=links, brand=brand)
     if problems := (*files.problems, *find_problems(renderer)):
         raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
-    pool = SmtpPool(server, threads=settings.mail_connections, deadline_s=settings.mail_timeout_s)
+    pool = SmtpPool(server, threads=settings.mail_connections, deadline_s=settings.mail_timeout_s, rate=rate)
     warehouses = {warehouse: ship_from.address() for warehouse, ship_from in settings.ship_from.items()}
     return SmtpNotifier(pool, renderer, sender, warehouses, product_names, settings.payment_url, settings.zone)
 

@@ -26,7 +26,9 @@ def _build(context: AdapterContext) -> "SmtpNotifier":
     settings = context.settings
     details = ShopDetails.from_settings(settings)
     brand = Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings), details=details)
-    return smtp_notifier(settings, brand=brand, product_names=context.product_names)
+    return smtp_notifier(
+        settings, brand=brand, product_names=context.product_names, rate=lambda: context.rates().get("mail")
+    )
 
 
 def _logo(settings: Settings) -> Asset | None:

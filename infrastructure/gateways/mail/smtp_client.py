@@ -23,6 +23,7 @@ import smtplib
 import socket
 import ssl
 from base64 import b64encode
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from select import POLLIN, poll
@@ -49,6 +50,12 @@ _PORTS: dict[Security, int] = {"tls": 465, "starttls": 587, "none": 25}
 
 KEEP_IDLE_S = 0.5
 """An idle session is closed this soon, because it counts toward the server's connection limit for all workers."""
+KEEP_IDLE_INTERVALS = 1.5
+"""Under a rate, an idle session waits for the next email, because servers also limit logins.
+
+All workers share the rate, so at most two of their sessions have sent an email within this many intervals.
+"""
+MAX_KEEP_IDLE_S = 60.0
 CHECK_TIMEOUT_S = 10.0
 MAX_EMAILS_PER_CONNECTION = 50
 """Connections are recycled after this many emails, because servers enforce limits of their own."""
@@ -166,10 +173,16 @@ class Session:
 
 
 class SmtpPool:
-    """Thread-safe pool of at most `threads` SMTP sessions. One background thread closes the idle ones."""
+    """Thread-safe pool of at most `threads` SMTP sessions. One background thread closes the idle ones.
 
-    def __init__(self, server: MailServer, *, threads: int, deadline_s: float) -> None:
+    `rate` returns the current limit of all workers in emails per second, or None if there is none.
+    """
+
+    def __init__(
+        self, server: MailServer, *, threads: int, deadline_s: float, rate: Callable[[], float | None] = lambda: None
+    ) -> None:
         self._server = server
+        self._rate = rate
         self._deadline_s = deadline_s
         self._slots = BoundedSemaphore(threads)
         self._changed = Condition()
@@ -237,15 +250,19 @@ class SmtpPool:
         session.close()
 
     def _close_idle_sessions(self) -> None:
-        """Close each session that has been idle for `KEEP_IDLE_S`, oldest first, until the pool is closed."""
+        """Close each session that has been idle for too long, oldest first, until the pool is closed."""
         with self._changed:
             while not self._closed:
                 if not self._idle:
                     self._changed.wait()
-                elif (remaining_s := self._idle[0].used_at + KEEP_IDLE_S - monotonic()) > 0:
+                elif (remaining_s := self._idle[0].used_at + self._keep_idle_s() - monotonic()) > 0:
                     self._changed.wait(remaining_s)
                 else:
                     self._idle.pop(0).close()
+
+    def _keep_idle_s(self) -> float:
+        rate = self._rate()
+        return min(max(KEEP_IDLE_S, KEEP_IDLE_INTERVALS / rate), MAX_KEEP_IDLE_S) if rate else KEEP_IDLE_S
 
 
 def open_session(server: MailServer, limit: Deadline) -> Session:

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.process
 
 
 @contextmanager
-def sending_confirmations(directory, database, mail, orders=1):
+def sending_confirmations(directory, database, mail, orders=1, rate=None):
     """Submit orders and run a worker. The other services are down, so each order sends only its confirmation."""
     with scripted_server(Peer.reset) as gateway:
         settings = {
@@ -30,6 +30,8 @@ def sending_confirmations(directory, database, mail, orders=1):
         (directory / "o.jsonl").write_bytes(b"\n".join(order_line(n, email="ada@example.com") for n in range(orders)))
         submitted = program.call("submit", "o.jsonl")
         assert submitted.code == 0, submitted
+        if rate:
+            assert program.call("settings", "set", f"rates.mail={rate}", "--reason", "provider limit").code == 0
         with program.running("worker"):
             yield program
 
@@ -59,16 +61,24 @@ def test_slow_server_gets_one_copy_of_each_email_over_two_connections(tmp_path, 
         assert mail.peak_connections <= 2
 
 
+def test_a_worker_sends_a_backlog_at_a_rate_over_one_connection(tmp_path, database):
+    with smtp_server() as mail, sending_confirmations(tmp_path, database, mail, orders=4, rate=0.8):
+        await_that(lambda: len(mail.messages) == 4, within_s=30)
+        assert len(mail.ehlo_hostnames) <= 2  # a busy machine can delay one email
+        await_that(lambda: mail.open_connections == 0)
+
+
 @pytest.mark.night
-def test_eight_workers_with_the_manuals_rate_share_a_server_that_allows_three_connections(tmp_path, database):
+@pytest.mark.parametrize(("rate", "count"), [(0.5, 12), (2, 40)])
+def test_eight_workers_with_a_rate_share_a_server_that_allows_three_connections(rate, count, tmp_path, database):
     with smtp_server() as mail, sending_confirmations(tmp_path, database, mail) as program, ExitStack() as stack:
         await_that(lambda: mail.messages)
-        assert program.call("settings", "set", "rates.mail=0.5", "--reason", "provider limit").code == 0
+        assert program.call("settings", "set", f"rates.mail={rate}", "--reason", "provider limit").code == 0
         workers = [stack.enter_context(program.running("worker", ORDERWRIGHT_MAIL_CONNECTIONS="1")) for _ in range(7)]
         for worker in workers:
             worker.await_output("registered")
-        orders = [order_line(number, email="ada@example.com") for number in range(1, 13)]
+        orders = [order_line(number, email="ada@example.com") for number in range(1, count + 1)]
         (tmp_path / "o.jsonl").write_bytes(b"\n".join(orders))
         assert program.call("submit", "o.jsonl").code == 0
-        await_that(lambda: len(mail.messages) == 13, within_s=90)
+        await_that(lambda: len(mail.messages) == count + 1, within_s=90)
         assert mail.peak_connections <= 3
