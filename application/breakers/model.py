@@ -302,5 +302,8 @@ class BreakerStore(Protocol):
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         """Count the due, unclaimed jobs of these steps, up to `limit`."""
 
+    def expedite_rate_limited(self, steps: Sequence[Step]) -> None:
+        """Make the jobs of these steps due now if they wait because of a rate-limit response."""
+
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
         """Return the recorded transitions, newest first."""

@@ -95,7 +95,7 @@ class BreakerControl:
     def force(
         self, dependency: str, to: State | None, *, duration: timedelta | None, who: str, why: str
     ) -> tuple[Changed, ...]:
-        """Force a breaker open or closed, or return it to automatic mode if `to` is None.
+        """Force a breaker open or closed, or return it to automatic mode if `to` is None. Each ends a pause.
 
         Return the resulting transitions. Raises `CommandRefused` for an unknown service.
         """
@@ -103,6 +103,8 @@ class BreakerControl:
             now, breakers = self.store.read()
             self._validate(dependency, breakers)
             before = breakers.get(dependency, Breaker(dependency=dependency))
+            if before.is_paused(now):  # a job that got `Retry-After` itself would otherwise still wait for that time
+                self.store.expedite_rate_limited(jobs_calling(dependency))
             until = now + duration if duration else None
             rate = self.store.normal_rate(dependency, slot_s=SLOT_S)
             event = Force(to=to, until=until, who=who, why=why, normal_rate=rate)

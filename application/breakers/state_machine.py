@@ -265,6 +265,8 @@ def _resume_automatic(breaker: Breaker, now: datetime, *, who: str, why: str) ->
     if not breaker.forced and not breaker.is_paused(now) and breaker.state is not State.OPEN:
         return breaker, ()
     tokens_at = min(breaker.tokens_at, now)  # may be the end time of the pause being cancelled
+    if breaker.is_paused(now):  # a pause of a day would otherwise keep the rate from growing for six days
+        breaker = replace(breaker, steady_until=now)
     if breaker.state is State.OPEN:
         breaker = replace(breaker, probe_at=now)
     automatic = replace(breaker, forced=False, forced_until=None, hold_until=NEVER, tokens_at=tokens_at)

@@ -18,6 +18,7 @@ from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.core.jobs import StepQueueStats
 from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.text import Text
 
 LONG_TTL_S, SHORT_TTL_S = 10.0, 2.0
 NORMAL_LAG_S = 10.0
@@ -158,7 +159,11 @@ def _restriction(step: StepQueueStats, breakers: Sequence[BreakerView], live: Ef
     service = max(waits, key=waits.__getitem__)
     if step.step in live.paused:
         return Bottleneck(f"the {step.step} step is paused", "to resume the step, remove it from the `paused` setting")
-    state = next((breaker.state for breaker in breakers if breaker.dependency == service), State.CLOSED)
+    breaker = next((breaker for breaker in breakers if breaker.dependency == service), None)
+    if breaker and breaker.held_until:
+        why = str(Text(f"the {service} service: it has requested a pause until ", breaker.held_until))
+        return Bottleneck(why, f"to end the pause now, run `orderwright breakers auto {service} --reason ...`")
+    state = breaker.state if breaker else State.CLOSED
     if state is State.RECOVERING:
         why = f"the backlog of the {service} service: its circuit breaker is recovering, and raises the load gradually"
         return Bottleneck(why, "wait; `orderwright breakers list` shows how many jobs remain")

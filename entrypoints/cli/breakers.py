@@ -85,7 +85,10 @@ def close_breaker(cli: Cli, name: Name, reason: Reason, period: Duration = None)
 
 @command(app, "auto")
 def auto(cli: Cli, name: Name, reason: Reason) -> None:
-    """Return a circuit breaker to automatic mode. An open breaker probes its service immediately."""
+    """Return a circuit breaker to automatic mode. An open breaker probes its service immediately.
+
+    This also ends a pause that the service has requested with `Retry-After`.
+    """
     _force(cli, name, None, reason, None)
 
 

@@ -85,6 +85,9 @@ class PostgresBreakers:
         rows = self._database.rows(_SQL["waiting"], {**filter_arguments(steps), "limit": limit})
         return int(rows[0][0]) if rows else 0
 
+    def expedite_rate_limited(self, steps: Sequence[Step]) -> None:
+        self._database.execute(_SQL["expedite_rate_limited"], filter_arguments(steps))
+
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
         rows = self._database.rows(_SQL["transitions"], {"dependency": dependency, "limit": limit})
         return [

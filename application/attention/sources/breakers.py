@@ -81,9 +81,13 @@ def _breaker_items(breakers: BreakerControl) -> Iterator[AttentionItem]:
         service = _service_name(name)
         advice = f"Check {service}; the breaker closes automatically when it recovers."
         state = _describe(breaker, operator)
+        end = Action(ActionName.END_BREAKER_OVERRIDE, service=name)
         if breaker.forced:
             advice = "Return the breaker to automatic control."
-            actions = [Action(ActionName.END_BREAKER_OVERRIDE, service=name)]
+            actions = [end]
+        elif breaker.held_until:
+            advice = f"Wait for the end of the pause, or end it now if {service} accepts calls again."
+            actions = [Action(ActionName.SHOW_BREAKER, service=name), end]
         elif prefix == "shop":
             actions = [Action(ActionName.CHECK_SHOP, service=subject)]
         else:
@@ -104,7 +108,7 @@ def _breaker_items(breakers: BreakerControl) -> Iterator[AttentionItem]:
             problem=Text(f"The {name} breaker is ", state),
             action=advice,
             actions=tuple(actions),
-            command=actions[0].command,
+            command=(end if breaker.held_until else actions[0]).command,
             since=breaker.since,
             detail=state,
         )
@@ -122,4 +126,6 @@ def _describe(breaker: BreakerView, operator: str) -> str:
     by = f" by {operator}" if operator else ""
     jobs = format_count(breaker.waiting, "job")
     waiting = "" if breaker.dependency.startswith("shop:") else f"; {jobs} waiting"  # a shop has none
+    if breaker.held_until:
+        return Text("paused until ", breaker.held_until, f" at the service's request: {breaker.why}{waiting}")
     return Text(state, since, until, f"{by}: {breaker.why}{waiting}")

@@ -76,6 +76,14 @@ FROM (
     LIMIT %(limit)s
 ) AS w
 
+-- name: expedite_rate_limited
+UPDATE step_runs r SET due_at = clock_timestamp(), wake_at = clock_timestamp()
+WHERE r.ctid = ANY (ARRAY(
+    SELECT s.ctid FROM step_runs s
+    WHERE s.state = 'ready' AND s.due_at > clock_timestamp() AND starts_with(s.last_error, 'RateLimited:')
+      AND s.step = ANY (%(steps)b::text[]) AND job_is_selected(s.step, s.dependency, %(only)s, %(excluded)b::text[])
+    FOR UPDATE SKIP LOCKED))
+
 -- name: merge_health
 -- Follows `ServiceHealth.merge`. A success in the future is dropped, because the clock has been set back.
 INSERT INTO service_health AS h (dependency, succeeded_at, failing_since, retried_at, streak)

@@ -82,6 +82,9 @@ class MemoryBreakers:
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         return min(self._waiting(steps, limit), limit)
 
+    def expedite_rate_limited(self, steps: Sequence[Step]) -> None:
+        """Change nothing, because this store cannot see jobs."""
+
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
         with self._lock:
             return [entry for entry in reversed(self._transitions) if dependency in (None, entry.dependency)][:limit]

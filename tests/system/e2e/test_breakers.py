@@ -1,6 +1,8 @@
 """Controlling the circuit breakers of running workers from the CLI."""
 
+import re
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import psycopg
@@ -36,3 +38,30 @@ def test_forced_open_breaker_blocks_calls_until_set_to_auto(
         ("open", "fraud alarm"),
     ]
     assert all(transition["who"].startswith("cli:") for transition in history[-2:])
+
+
+def test_the_advice_of_doctor_ends_a_pause_that_the_service_requested(program, simulator, database, tmp_path):
+    def postponed():
+        with psycopg.connect(database) as connection:
+            return connection.execute("SELECT FROM step_runs WHERE due_at > now() + '23 h' AND step = 'risk'").rowcount
+
+    def report():
+        return {finding["check"]: finding for finding in program.call("doctor", "--json").json()}
+
+    program.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
+    simulator.behave(
+        faults_of={"risk": {"too_many": 1.0}}, retry_after_s=86_400, latency_of={"risk": {"fixed_ms": 300}}
+    )
+    program.call("submit", order_file(tmp_path / "o.jsonl", 3))
+    with program.running("worker", "--gateway-url", simulator.url):
+        await_that(lambda: postponed() >= 2, within_s=30)
+        program.call("submit", order_file(tmp_path / "o.jsonl", 5))
+        finding = report()["breaker risk"]
+        end = re.match(r"paused until (.{16}) UTC", finding["why"])
+        assert end, finding
+        assert datetime.fromisoformat(f"{end[1]}Z") - datetime.now(UTC) > timedelta(hours=23)
+
+        simulator.behave(faults_of={"risk": {"too_many": 0.0}})
+        advice = finding["fix"].partition("Run: orderwright ")[2].replace("...", "fixed")
+        assert program.call(*advice.split()).code == 0
+        await_that(lambda: simulator.rows("SELECT count(*) FROM captures") == [(5,)], within_s=30)

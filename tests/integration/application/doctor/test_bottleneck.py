@@ -1,6 +1,6 @@
 """Test that `orderwright doctor` reports the correct cause of a job backlog."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -19,10 +19,11 @@ from orderwright.workers.step_worker.worker import INTERVAL_S, SaturationReporte
 CARRIER = SaturatedService("carrier", 16, 8.0, "setting")
 
 
-def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
+def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, held_until=None, **live):
     steps = [StepQueueStats(Step.CAPTURE, 100, running, 0, 0, waited_s)]
     settings = effective(load(environment={})[0], Revision(values=live))
-    return find_bottleneck(steps, saturated, [SimpleNamespace(dependency="payment", state=state)], settings)
+    breaker = SimpleNamespace(dependency="payment", state=state, held_until=held_until)
+    return find_bottleneck(steps, saturated, [breaker], settings)
 
 
 @pytest.mark.parametrize(
@@ -35,6 +36,7 @@ def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
         ({"rates": {"mail": 20}}, "the workers"),
         ({"state": State.OPEN}, "circuit breaker"),
         ({"state": State.RECOVERING}, "recovering"),
+        ({"state": State.RECOVERING, "held_until": datetime(2030, 1, 2, tzinfo=UTC)}, "pause until 2030-01-02 00:00"),
         ({"saturated": [SaturatedService("risk", 5, 1.0, "latency"), CARRIER, CARRIER]}, "32, and the call_threads"),
         ({"saturated": [CARRIER._replace(cause="worker")]}, "the workers"),
         ({"saturated": [CARRIER, SaturatedService("payment", 16, 0.0, "ceiling")]}, "the payment service"),

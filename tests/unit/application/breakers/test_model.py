@@ -240,6 +240,12 @@ def test_tokens_are_issued_after_pause_is_cancelled() -> None:
     assert granted(freed, 1, 31) == 1
 
 
+def test_the_rate_grows_after_a_long_pause_is_cancelled() -> None:
+    pause = Pause(seconds=86_400.0, why="429", normal_rate=1.0)
+    freed = after(CLOSED, (0, pause), (1, pause), (30, Force(to=None, until=None, who="ann", why="they are back")))
+    assert freed.rate(later(30 + LIMITS.doubling_s), LIMITS) == pytest.approx(2 * freed.release_rate)
+
+
 def test_automatic_mode_on_closed_breaker_changes_nothing() -> None:
     assert apply(CLOSED, Force(to=None, until=None, who="ann", why="x"), NOW, LIMITS) == (CLOSED, ())
 
