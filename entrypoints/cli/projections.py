@@ -21,6 +21,13 @@ app = group("projections", "Monitor and manage the projections that build read m
 COLUMNS = ["name", "state", "partitions", "wanted", "position", "head", "lag_events", "lag_s", "reason", "version"]
 REPLAY_COLUMNS = ["name", "position", "rows", "reason", "version", "resumed_from"]
 POLL_INTERVAL_S = 0.1
+BUILD_MESSAGES = {
+    "running": "is at event log position {position}",
+    "failed": "failed after event log position {position}. Run `orderwright replay {name}` to see the error, and "
+    "again when you have fixed it",
+    "idle": "is not running: its replay ended at event log position {position} without switching the tables. To "
+    "finish the rebuild and switch them, run `orderwright replay {name}`",
+}
 Names = Annotated[list[str] | None, typer.Argument(help="projection names (default: all)", metavar="NAME")]
 Name = Annotated[str, typer.Argument(help="projection name")]
 
@@ -40,6 +47,7 @@ def status(cli: Cli, names: Names = None) -> None:
         projections = runtime.maintenance.projections()
         lines = projections.status(names, configured=projections.configured_names())
         without_projector = unassigned(lines, runtime.coordination.held)
+        builds = {line.name: projections.build_state(line.name) for line in lines if line.build_version}
     rows = [asdict(line) | {"lag_s": round(line.lag_s, 1)} for line in lines]
     for row in rows:
         if row["name"] in without_projector and row["state"] == "running":
@@ -52,10 +60,8 @@ def status(cli: Cli, names: Names = None) -> None:
         if line.name in without_projector:
             cli.echo(f"projection {line.name} is not being updated: {advise_on_unassigned(line.name)}")
         if line.build_version:
-            cli.echo(
-                f"{line.name}: the rebuild for version {line.build_version} "
-                f"is at event log position {line.build_position}"
-            )
+            message = BUILD_MESSAGES[builds[line.name]].format(name=line.name, position=line.build_position)
+            cli.echo(f"{line.name}: the rebuild for version {line.build_version} {message}")
         if line.state == "stopped":
             cli.echo(f"{line.name} stopped: {line.reason}\n{line.traceback}".rstrip())
 

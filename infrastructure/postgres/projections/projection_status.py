@@ -5,10 +5,12 @@ A caller can also wait until a projection has processed a given event.
 
 import time
 from collections.abc import Iterable
+from typing import Literal
 
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, borrow_or_open, translate_errors
+from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, select_names
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
@@ -23,6 +25,15 @@ def status(
     """Return the status of each projection. `configured` names custom ones that the database may not know yet."""
     with borrow_or_open(source, application="orderwright status") as connection:
         return _status(connection, _select(connection, names, configured))
+
+
+def build_state(source: Database | str, name: str) -> Literal["failed", "running", "idle"]:
+    """Return the state of a projection's rebuild. A replay holds its lock until it exits or is killed."""
+    with borrow_or_open(source, application="orderwright status") as connection:
+        build = versions.read(connection, name, "build")
+        if build and build.fingerprint == versions.FAILED:
+            return "failed"
+        return "running" if connection.execute(_SQL["rebuild_sessions"], {"name": name}).fetchall() else "idle"
 
 
 def wait_for_position(

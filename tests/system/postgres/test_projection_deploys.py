@@ -6,6 +6,7 @@ from tests.kit.docs.page import Page
 from tests.kit.event_histories import store_events
 from tests.kit.postgres.projections import execute
 from tests.kit.program import Program
+from tests.kit.waiting import await_that
 
 PAGE = Page("docs/how-to/event-feed.md")
 FIRST = Page("examples/daily_revenue.py").text
@@ -37,3 +38,29 @@ def test_the_same_commands_install_change_and_roll_back_a_projection(database, t
     for broken in (FIRST.replace('"net": "bigint"', '"net": "numeric"'), "import missing_module"):
         (tmp_path / "daily_revenue.py").write_text(broken)
         assert program.call(*replay).code != 0
+
+
+def test_status_tells_a_failed_rebuild_from_a_killed_and_a_running_one(database, tmp_path):
+    store_events(database, [("payment-1", make_event(events.Captured, amount=events.Money(amount=5, currency="EUR")))])
+    PAGE.write_files(tmp_path)
+    program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_TEST_MODE": "1"})
+    assert program.call("replay", "daily_revenue").code == 0
+
+    def status():
+        result = program.call("projections", "status", "daily_revenue")
+        assert result.code == 0
+        return result.err
+
+    (tmp_path / "daily_revenue.py").write_text(SECOND.replace("2 * captured", "captured // 0"))
+    with program.running("replay", "daily_revenue") as replay:  # `call` refuses the handler's traceback
+        assert replay.process.wait(60) == 1
+    assert "the rebuild for version 2 failed after event log position 0" in status()
+    (row,) = program.call("projections", "status", "daily_revenue", "--json").json()
+    assert (row["state"], row["version"], row["build_version"]) == ("running", 1, 2)
+
+    (tmp_path / "daily_revenue.py").write_text(SECOND)
+    with program.running("replay", "daily_revenue", ORDERWRIGHT_FAILPOINTS="before_switch:hang"):
+        await_that(lambda: "version 2 is at event log position 1" in status(), within_s=30)
+    await_that(lambda: "the rebuild for version 2 is not running" in status())
+    assert program.call("replay", "daily_revenue").code == 0
+    assert "the rebuild" not in status()
