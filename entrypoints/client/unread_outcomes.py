@@ -25,7 +25,7 @@ class UnreadOutcomes:
 
     def __init__(self) -> None:
         # By process ID, because a forked child must not report a result that its parent will read.
-        self._warnings = defaultdict[int, set["weakref.finalize[..., object]"]](set)
+        self._warnings = defaultdict[int, set["weakref.finalize[..., Iterator[Outcome]]"]](set)
 
     def track(self, outcomes: Iterator[Outcome]) -> Iterator[Outcome]:
         """Return a generator of the same outcomes, which counts as unread until it starts."""
