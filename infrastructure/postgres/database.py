@@ -5,6 +5,7 @@ The connections also work through an external connection pooler such as PgBounce
 
 import os
 import select
+import sys
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -186,6 +187,14 @@ class _Connector:
         return connection
 
 
+class _Pool(ConnectionPool[Connection]):
+    """A pool that does not join its threads at exit, which takes 20 seconds on Python 3.13 and fails on 3.14."""
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:  # `sys` may be gone by then
+        if not is_finalizing():
+            super().__del__()
+
+
 class Database:
     """A small pool of autocommit connections. With `writable`, it connects only to a server that accepts writes.
 
@@ -204,7 +213,7 @@ class Database:
         self.dsn = dsn
         self._pid = os.getpid()
         self._connector = _Connector(dsn if writable else None)
-        self._pool = ConnectionPool(
+        self._pool = _Pool(
             partial(conninfo, dsn, application=application, writable=writable),
             connection_class=cast("type[Connection]", self._connector),
             min_size=0,  # with 1, a request that arrives during the first connect would open a second connection

@@ -1,4 +1,4 @@
-"""A script's threads and exit handlers can submit orders after its main thread has ended."""
+"""A script's threads and exit handlers can submit orders after its main thread has ended, and it exits silently."""
 
 import json
 import subprocess
@@ -53,6 +53,12 @@ ENDINGS = {
     "thread": "threading.Thread(target=submit_all, args=[connect()]).start()",
     "first import at exit": "atexit.register(submit_all)",
 }
+READER = """
+import logging
+logging.basicConfig(level=logging.WARNING)
+client = connect()
+call(client.list_orders)
+"""
 
 
 def run(kind, arguments, ending):
@@ -88,6 +94,14 @@ def test_every_order_through_a_broker_is_stored(database, monkeypatch):
         finally:
             intake.stop()
     assert execute(database, PLACED) == [(ORDERS,)]
+
+
+@pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
+def test_a_client_that_is_never_closed_exits_without_waiting_for_its_pool(database, kind):
+    """Python 3.13 logs each thread that it could not join, and later versions print a traceback."""
+    command = [sys.executable, "-c", PROGRAM + READER, json.dumps([kind, {"url": database}, []])]
+    result = subprocess.run(command, capture_output=True, text=True, check=True, timeout=100)
+    assert result.stderr == ""
 
 
 def test_a_call_runs_once_if_no_thread_can_start(monkeypatch):
