@@ -7,7 +7,13 @@ from pkgutil import resolve_name
 from typing import Any
 
 from orderwright.application.diagnostics.log_policy import owns_process, shop_packages
+from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.user_calls.django_support import set_up_django
+
+_GEVENT_PROBLEM = (
+    "your code applies gevent's patches after Orderwright has started, which can break Orderwright's threads: "
+    "remove the call of gevent.monkey or the import of grequests, or move that code to a process of its own"
+)
 
 
 def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function
@@ -19,5 +25,18 @@ def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function
     if needs_directory and (directory := str(Path.cwd())) not in sys.path:
         sys.path.append(directory)  # last, so that it cannot shadow an installed package
     shop_packages.add(package)
-    set_up_django()
-    return resolve_name(path)
+    was_patched = _is_patched_by_gevent()
+    try:
+        set_up_django()
+        target = resolve_name(path)
+    except RuntimeError as error:  # with patched threads, Python cannot release the lock of the running import
+        if not was_patched and _is_patched_by_gevent():
+            raise RuntimeError(f"{error}; {_GEVENT_PROBLEM}") from error
+        raise
+    if owns_process.is_set() and not was_patched and _is_patched_by_gevent():
+        get_logger().warning(_GEVENT_PROBLEM, reason=f"importing {module}")  # no error: `worker` works with grequests
+    return target
+
+
+def _is_patched_by_gevent() -> bool:
+    return bool(getattr(sys.modules.get("gevent.monkey"), "saved", None))

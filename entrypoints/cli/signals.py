@@ -69,6 +69,7 @@ def stopping() -> Iterator[Stopper]:
     """
     stopper = Stopper()
     reader, writer = socket.socketpair()
+    reader.settimeout(None)  # the shop's code may have called `socket.setdefaulttimeout`
     writer.setblocking(False)
     old_wakeup = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
     _wakeup_sockets.add(writer)

@@ -35,6 +35,7 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
             "metrics_address: every port in the configured range is in use; each process on this host needs its own "
             f"port, so set a larger range, such as {host}:{ports[0]}-{ports[-1] + 10}"
         )
+    server.verify_request = _accept_without_timeout  # type: ignore[method-assign, assignment]
     close_on_fork(server.socket)
     log.info("serving metrics", url=f"http://{host}:{server.server_port}/metrics")
     try:
@@ -62,6 +63,11 @@ class HeartbeatMetrics(TrackedHeartbeat):
         age, ready = _heartbeat_gauges(registry)
         age.labels(role).set_function(lambda: time.monotonic() - self._beat_at)
         ready.labels(role).set_function(self.is_ready)
+
+
+def _accept_without_timeout(connection: socket.socket, _address: object) -> bool:
+    connection.settimeout(None)  # the shop's code may have called `socket.setdefaulttimeout`
+    return True
 
 
 @cache
