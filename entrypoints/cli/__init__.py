@@ -7,20 +7,16 @@ A process imports only the modules of its own command, and `orderwright --help` 
 dependencies lazily, to keep their own help and shell completion fast.
 """
 
-import atexit
 import gc
 import os
 import signal
 import sys
-import threading
 from collections.abc import Callable
-from contextlib import suppress
 from importlib import import_module
 
 from orderwright.application.diagnostics.log_streams import open_standard_error
+from orderwright.entrypoints.cli.process_exit import limit_exit_wait
 from orderwright.entrypoints.optional_imports import import_without
-
-EXIT_WAIT_S = 5.0
 
 COMMAND_MODULES = {
     "alerts": ["background_processes"],
@@ -111,52 +107,7 @@ def main() -> None:
         sys.exit(130)
     finally:
         gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
-        if _is_main_program():
-            error = sys.exception()
-            status = error.code if isinstance(error, SystemExit) else error
-            code = status if isinstance(status, int) else int(status is not None)
-            # This hook runs before Python waits for the threads. Those of `atexit` run only afterwards.
-            threading._register_atexit(_limit_wait_for_threads, code)  # type: ignore[attr-defined]  # noqa: SLF001
-
-
-def _is_main_program() -> bool:
-    """Return whether Python runs our script or module. A program that calls `main` decides on its own exit."""
-    program = vars(sys.modules["__main__"])
-    package = (program.get("__package__") or "").partition(".")[0]
-    return "orderwright" in (package, os.path.basename(program.get("__file__") or ""))  # noqa: PTH119 - a slow import
-
-
-def _limit_wait_for_threads(code: int) -> None:
-    """Exit after `EXIT_WAIT_S` if Python still waits for a thread, such as a `Timer` that the shop's code has started.
-
-    A signal interrupts the wait, so that the exit handlers run on the main thread, as they do in any other exit.
-    """
-
-    def exit_now(_number: int, _frame: object) -> None:
-        names = ", ".join(_awaited_thread_names())
-        with suppress(ValueError):  # the shop's code may have closed the stream
-            print(f"orderwright: exiting with threads still running: {names}. Stop them in your code.", file=sys.stderr)
-        try:
-            atexit._run_exitfuncs()  # noqa: SLF001 - `os._exit` skips them
-            sys.stdout.flush()
-        finally:
-            os._exit(code)
-
-    def cancel() -> None:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, previous_handler or signal.SIG_DFL)
-
-    if _awaited_thread_names():
-        previous_handler = signal.signal(signal.SIGALRM, exit_now)
-        atexit.register(cancel)  # last, so that it runs before the other exit handlers
-        signal.setitimer(signal.ITIMER_REAL, EXIT_WAIT_S)
-
-
-def _awaited_thread_names() -> list[str]:
-    """Name the threads for which Python waits at exit. These include the daemon threads of a `ThreadPoolExecutor`."""
-    pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
-    others = [thread for thread in threading.enumerate() if thread is not threading.main_thread()]
-    return [thread.name for thread in others if not thread.daemon or thread in pooled]
+        limit_exit_wait(sys.exception())
 
 
 def _load_app(arguments: list[str]) -> Callable[..., object]:
