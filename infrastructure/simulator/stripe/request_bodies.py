@@ -109,7 +109,6 @@ class AmountDetails(BaseModel):
 class CreateIntent(Body):
     amount: Amount
     amount_details: AmountDetails = AmountDetails()
-    payment_details: dict[str, str] = {}
     currency: Annotated[str, StringConstraints(pattern="^[a-z]{3}$")]
     customer: str | None = None
     payment_method: str | None = None

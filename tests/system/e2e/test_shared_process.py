@@ -18,9 +18,9 @@ SHOP = """
 import atexit, signal, socket, sys, threading
 from concurrent.futures import ThreadPoolExecutor
 from orderwright import CustomStep, Projection, StepResult, Table, events, handles
-from orderwright.entrypoints import cli
+from orderwright.entrypoints.cli import process_exit
 
-cli.EXIT_WAIT_S = 0.2
+process_exit.EXIT_WAIT_S = 0.2
 pool = ThreadPoolExecutor(thread_name_prefix="erp")
 
 def run(order, key):
@@ -54,21 +54,21 @@ def run(order, key):
 """
 SLOW_EXIT_HANDLER = """
 threading.Thread(target=threading.main_thread().join, daemon=False).start()
-atexit.register(threading.Event().wait, 3 * cli.EXIT_WAIT_S)
+atexit.register(threading.Event().wait, 3 * process_exit.EXIT_WAIT_S)
 """
 HOST_PROGRAM = """
 import sys, threading
-from orderwright.entrypoints import cli
+from orderwright.entrypoints.cli import main, process_exit
 
 def finish():
     threading.main_thread().join()
-    threading.Event().wait(3 * cli.EXIT_WAIT_S)
+    threading.Event().wait(3 * process_exit.EXIT_WAIT_S)
     print("finished")
 
 threading.Thread(target=finish).start()
 sys.argv[0] = "orderwright"
 try:
-    cli.main()
+    main()
 except SystemExit:
     sys.exit(7)
 """

@@ -143,7 +143,7 @@ def test_without_a_grand_total_only_the_subtotals_of_two_known_skus_are_refused(
 
 def test_a_total_that_differs_causes_the_first_warning_if_no_row_is_doubtful():
     rows, warnings = read("Cups,12 / CUP-A,7 / CUP-B,5 / Grand Total,12")
-    assert (len(rows), warnings[0]) == (3, "the file's total is 12, but its products add up to 24")
+    assert (len(rows), warnings[0]) == (3, "the file has a total of 12, but its products add up to 24")
 
 
 def test_a_total_that_names_a_warehouse_is_never_booked_silently():
