@@ -107,7 +107,7 @@ def main() -> None:
         sys.exit(130)
     finally:
         gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
-        limit_exit_wait(sys.exception())
+        limit_exit_wait()
 
 
 def _load_app(arguments: list[str]) -> Callable[..., object]:

@@ -1,7 +1,8 @@
 """End a finished command although threads of the shop's code are still running.
 
-Python waits for such threads at exit, so a deploy or a supervisor would never see the command end. It has no public way
-to limit that wait, so this module uses three private names of CPython. `test_shared_process.py` checks them.
+Python waits for such threads at exit, so a deploy or a supervisor would never see the command end. A signal interrupts
+that wait, as Ctrl-C would. Python then exits as usual: it runs the exit handlers, closes files and keeps the exit code.
+This needs two private names of CPython, which `test_shared_process.py` checks.
 """
 
 import atexit
@@ -14,14 +15,11 @@ from contextlib import suppress
 EXIT_WAIT_S = 5.0
 
 
-def limit_exit_wait(error: BaseException | None) -> None:
-    """Limit Python's wait for threads. `error` is the exception that ends the command, which decides the exit code."""
-    if not _is_main_program():
-        return
-    status = error.code if isinstance(error, SystemExit) else error
-    code = status if isinstance(status, int) else int(status is not None)
-    # This hook runs before Python waits for the threads. Those of `atexit` run only afterwards.
-    threading._register_atexit(_start_exit_timer, code)  # type: ignore[attr-defined]  # noqa: SLF001
+def limit_exit_wait() -> None:
+    """Limit Python's wait for threads to `EXIT_WAIT_S`."""
+    if _is_main_program():
+        # This hook runs before Python waits for the threads. Those of `atexit` run only afterwards.
+        threading._register_atexit(_start_exit_timer)  # type: ignore[attr-defined]  # noqa: SLF001
 
 
 def _is_main_program() -> bool:
@@ -31,30 +29,27 @@ def _is_main_program() -> bool:
     return "orderwright" in (package, os.path.basename(program.get("__file__") or ""))  # noqa: PTH119 - a slow import
 
 
-def _start_exit_timer(code: int) -> None:
-    """Exit after `EXIT_WAIT_S` if Python still waits for a thread, such as a `Timer` that the shop's code has started.
+def _start_exit_timer() -> None:
+    if not _awaited_thread_names():
+        return
+    previous_hook = sys.unraisablehook
+    previous_handler = signal.signal(signal.SIGALRM, _interrupt_wait)
 
-    A signal interrupts the wait, so that the exit handlers run on the main thread, as they do in any other exit.
-    """
-
-    def exit_now(_number: int, _frame: object) -> None:
-        names = ", ".join(_awaited_thread_names())
-        with suppress(ValueError):  # the shop's code may have closed the stream
-            print(f"orderwright: exiting with threads still running: {names}. Stop them in your code.", file=sys.stderr)
-        try:
-            atexit._run_exitfuncs()  # noqa: SLF001 - `os._exit` skips them
-            sys.stdout.flush()
-        finally:
-            os._exit(code)
-
-    def cancel() -> None:
+    def restore() -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, previous_handler or signal.SIG_DFL)
+        sys.unraisablehook = previous_hook
 
-    if _awaited_thread_names():
-        previous_handler = signal.signal(signal.SIGALRM, exit_now)
-        atexit.register(cancel)  # last, so that it runs before the other exit handlers
-        signal.setitimer(signal.ITIMER_REAL, EXIT_WAIT_S)
+    atexit.register(restore)  # last, so that it runs before the other exit handlers
+    signal.setitimer(signal.ITIMER_REAL, EXIT_WAIT_S)
+
+
+def _interrupt_wait(_number: int, _frame: object) -> None:
+    names = ", ".join(_awaited_thread_names())
+    with suppress(ValueError, OSError):  # the shop's code may have closed the stream
+        print(f"orderwright: exiting with threads still running: {names}. Stop them in your code.", file=sys.stderr)
+    sys.unraisablehook = lambda _error: None  # Python would print the following exception with a traceback
+    raise TimeoutError
 
 
 def _awaited_thread_names() -> list[str]:

@@ -13,9 +13,10 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
+from operator import length_hint
 from types import TracebackType
 from typing import TYPE_CHECKING, NamedTuple, Protocol, Self
 from urllib.parse import urlsplit
@@ -129,7 +130,7 @@ class OrderProducer:
                 that has no outcome.
         """
         outcomes = (outcome for batch in batches(orders, BATCH_SIZE) for outcome in self._submit(batch))
-        if isinstance(orders, Sized) and len(orders) == 0:  # `zip([], producer.submit_many([]))` never reads it
+        if length_hint(orders, 1) == 0:  # `zip([], producer.submit_many([]))` never reads it
             return outcomes
         return self._unread.track(outcomes)
 

@@ -38,4 +38,4 @@ def replay(
                 return None
             done, total = running.fill()
             on_progress(done, total)
-        return running.switch()
+        return None if stopping() else running.switch()

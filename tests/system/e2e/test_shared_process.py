@@ -89,6 +89,13 @@ def interrupt_once(*arguments, execute=psycopg.Connection.execute, **options):
 
 psycopg.Connection.execute = interrupt_once
 """
+INTERRUPT_IN_HANDLER = """
+class Orders(Orders):
+    def placed(self, envelope, batch):
+        [stopping] = [thread for thread in threading.enumerate() if thread.name == "stopping"]
+        signal.raise_signal(signal.SIGINT)
+        stopping.join(10)
+"""
 MODULE = (sys.executable, "-m", "orderwright")
 SCRIPT = (str(Path(sys.executable).with_name("orderwright")),)
 HANDLER_OUTPUT = "exit handler on MainThread\n"
@@ -128,6 +135,12 @@ def test_a_finished_command_exits_and_names_the_remaining_thread(shop, command):
     assert result.out.count(HANDLER_OUTPUT) == 1
 
 
+def test_an_exit_beside_a_thread_flushes_the_files_of_the_shop(shop, tmp_path):
+    result = shop(TIMER + "audit = open('audit.log', 'w'); audit.write('line')").call("replay", "--changed")
+    assert (result.code, (tmp_path / "audit.log").read_text()) == (0, "line")
+    assert "Traceback" not in result.err
+
+
 def test_a_command_that_cannot_listen_keeps_its_exit_code(shop, simulator):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
@@ -163,6 +176,13 @@ def test_ctrl_c_interrupts_a_replay_despite_a_default_socket_timeout(shop):
     result = shop(SOCKET_TIMEOUT + INTERRUPT).call("replay", "--changed")
     assert result.code == 130
     assert "default timeout 1e-06" in result.out
+
+
+def test_ctrl_c_during_the_last_page_of_a_replay_switches_no_table(shop):
+    program = shop(INTERRUPT_IN_HANDLER)
+    assert program.call("replay", "--changed").code == 130
+    status = program.call("projections", "status")
+    assert "without switching the tables" in status.out + status.err
 
 
 @pytest.mark.parametrize("broker", ["pgmq", pytest.param("rabbitmq", marks=pytest.mark.night)])

@@ -120,7 +120,7 @@ def test_a_subtotal_is_recognized_if_its_sku_is_named_like_one_too(sku, subtotal
 
 
 def test_a_grand_total_that_matches_neither_sum_is_refused():
-    with pytest.raises(CommandRefused, match=r"line 3: 'MUG Total' .* 25 with .* 13 without .* total is 12; correct"):
+    with pytest.raises(CommandRefused, match=r"line 3: 'MUG Total' .* 25 with .* 13 without .* total of 12; correct"):
         products("MUG,7 / MUG Total,6 / POT,6 / POT Total,6 / Grand Total,12")
 
 
@@ -144,6 +144,11 @@ def test_without_a_grand_total_only_the_subtotals_of_two_known_skus_are_refused(
 def test_a_total_that_differs_causes_the_first_warning_if_no_row_is_doubtful():
     rows, warnings = read("Cups,12 / CUP-A,7 / CUP-B,5 / Grand Total,12")
     assert (len(rows), warnings[0]) == (3, "the file has a total of 12, but its products add up to 24")
+
+
+def test_the_totals_of_sections_agree_with_the_products():
+    _, warnings = read("A,3 / B,2 / Subtotal,5 / C,4 / D,2 / Subtotal,6")
+    assert not any("add up to" in warning for warning in warnings)
 
 
 def test_a_total_that_names_a_warehouse_is_never_booked_silently():

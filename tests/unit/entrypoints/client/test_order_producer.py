@@ -86,6 +86,20 @@ def test_a_program_may_stop_reading_endless_input_or_skip_empty_input():
     assert transport.batch_sizes == [100]
 
 
+class ProgressBar:
+    """Like `tqdm` around a generator, it has no usable length."""
+
+    def __iter__(self):
+        return iter([document()])
+
+    def __len__(self):
+        raise TypeError
+
+
+def test_orders_need_no_usable_length():
+    assert len(list(OrderProducer(RecordingTransport()).submit_many(ProgressBar()))) == 1
+
+
 class OrderModel(BaseModel):
     order_id: str = "A-1"
 
