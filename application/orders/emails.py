@@ -11,7 +11,7 @@ from orderwright.domain.process import EmailResendRequested, OrderView, StepSucc
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.job_meanings import SendEmail, Template, decode_email, encode
 from orderwright.domain.process.orders.notifications import content_of
-from orderwright.domain.process.scheduling import applicable_emails
+from orderwright.domain.process.scheduling.emails import applicable_emails
 from orderwright.domain.public_model import PublicStruct
 
 _DESCRIPTIONS = {

@@ -14,7 +14,7 @@ from orderwright.domain.process import OrderView, StepSucceeded, process_stream
 from orderwright.domain.process.core.context import after
 from orderwright.domain.process.core.job_meanings import SendEmail, Template, encode
 from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
-from orderwright.domain.process.scheduling import applicable_emails
+from orderwright.domain.process.scheduling.emails import applicable_emails
 
 _LEFT_TO_SHOP = "refused (not_enabled)"  # the stored result of an email that the settings have turned off
 

@@ -1,6 +1,6 @@
 """The process manager, which decides what to do next for an order, and the steps that it schedules.
 
-Each subject has a folder with its rules, its steps and its needs-attention items (`attention.py`). `scheduling.py` says
+Each subject has a folder with its rules, its steps and its needs-attention items (`attention.py`). `scheduling/` says
 when each step runs, and `steps/` registers and starts it. An import contract in `pyproject.toml` orders the subjects.
 """
 

@@ -1,8 +1,8 @@
 """Seeded bugs in refunds, which both the goods model and the payment model must find."""
 
-from orderwright.domain.process import scheduling
 from orderwright.domain.process.accounts import balance
 from orderwright.domain.process.returns import found_parcels, refund_coverage
+from orderwright.domain.process.scheduling import payments as payment_scheduling
 
 _excess = balance._excess
 
@@ -16,7 +16,7 @@ def _double_excess(view, gateway, value):
 
 
 REFUND_BUGS = {
-    "a refund waits for the last parcel": (scheduling, "refunds_due", _defer_refunds),
+    "a refund waits for the last parcel": (payment_scheduling, "refunds_due", _defer_refunds),
     "cancelled goods are refunded twice": (balance, "_excess", _double_excess),
     "a lost parcel is not listed": (refund_coverage, "of_undelivered_parcels", lambda _view: {}),
     "a found parcel is compensated": (found_parcels, "has_original_arrived", lambda _view: False),

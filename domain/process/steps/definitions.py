@@ -35,7 +35,7 @@ class ManualResolution:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepDefinition:
-    """Everything about a step except when it runs, which depends on the other steps (`scheduling.py`)."""
+    """Everything about a step except when it runs, which depends on the other steps (`scheduling/`)."""
 
     description: str
     """What the step does, for the CLI and the dashboard."""

@@ -10,11 +10,12 @@ from msgspec import structs
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
-from orderwright.domain.process import manager, scheduling
+from orderwright.domain.process import manager
 from orderwright.domain.process.accounts import capture_amounts
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import refund_limits
+from orderwright.domain.process.scheduling import parcels as parcel_scheduling
 from orderwright.domain.process.stock import parcel_contents, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
@@ -160,7 +161,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         sender="person",
     ),
     "an edit does not stop the parcels": Mutation(
-        ((scheduling, "_stops_parcels", _ignoring_edits),),
+        ((parcel_scheduling, "_stops_parcels", _ignoring_edits),),
         frozenset({"edit"}),
         sender="service",
     ),
@@ -171,7 +172,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         bundle_share=1.0,
     ),
     "cancellation is not sent to the warehouse": Mutation(
-        ((scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
+        ((parcel_scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
         sender="service",
     ),

@@ -139,7 +139,6 @@ def ignore_cancellations(view, edit):
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "expected", "seed"),
     [
-        (scheduling, "owed_surplus", lambda _view: {}, "twice", 14),
         (departures, "_unplanned_units", lambda *_: (), "twice", 15),
         (departures, "_deduct_unplanned", lambda *_: (), "stock", 13),
         (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
@@ -170,6 +169,13 @@ def ignore_cancellations(view, edit):
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
     monkeypatch.setattr(owner, name, bug)
     assert is_found(expected, seed)
+
+
+@pytest.mark.night
+def test_the_model_finds_that_the_scheduling_rules_ignore_surplus(monkeypatch):
+    for module in (scheduling, scheduling.orders, scheduling.parcels):
+        monkeypatch.setattr(module, "owed_surplus", lambda _view: {})
+    assert is_found("twice", 14)
 
 
 @pytest.mark.night

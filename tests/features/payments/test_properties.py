@@ -4,13 +4,14 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.payments import commands
-from orderwright.domain.process import scheduling, steps
+from orderwright.domain.process import steps
 from orderwright.domain.process.accounts import capture_amounts
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention import order_problems
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import fraud_alerts, sync
 from orderwright.domain.process.payments.refunds import begin_refund
+from orderwright.domain.process.scheduling import payments as payment_scheduling
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.kit.parameters import slow_after
 from tests.kit.payments.histories import generate, shrink, violation
@@ -161,7 +162,7 @@ BUGS = {
     "unused payments are not voided": (33, "authorization", sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (4, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (25, "fraud", fraud_alerts, "hold_changes", returns(())),
-    "captures ignore reviews": (1534, "fraud", scheduling, "capture_awaits_review", returns(False)),
+    "captures ignore reviews": (1534, "fraud", payment_scheduling, "capture_awaits_review", returns(False)),
     "a resolved dispute counts twice": (300, "overstated", payment_state, "_resolving_refund", returns("")),
     "money owed is not listed": (91, "unlisted", order_problems, "order_items", hides("money_owed")),
 }

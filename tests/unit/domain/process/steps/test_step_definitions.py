@@ -1,7 +1,7 @@
 """Test that every order processing step has a complete definition."""
 
-import inspect
 import re
+from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -36,4 +36,5 @@ def test_the_payment_steps_are_the_operations_of_the_payment_aggregate():
 
 
 def test_the_scheduling_rules_mention_every_step():
-    assert set(re.findall(r"\bStep\.(\w+)", inspect.getsource(scheduling))) == set(Step.__members__)
+    source = "".join(path.read_text(encoding="utf-8") for path in Path(scheduling.__file__).parent.glob("*.py"))
+    assert set(re.findall(r"\bStep\.(\w+)", source)) == set(Step.__members__)
