@@ -120,13 +120,18 @@ class ShopifyOrder(ExportedOrder):
         return parse_currency(paid.text("currency_code") or self._order.text("currency"))
 
     def _unexplained_balance(self, items: list[JsonObject], lines: list[ExportedLine], total_key: str) -> int:
-        """Return the outstanding balance, or 0 if the lines already reflect the edit that caused it."""
+        """Return the outstanding balance, or 0 if the lines already reflect the edit that caused it.
+
+        For example, staff remove an item of 22.50 from a paid order, and `total_outstanding` becomes -22.50. If the item
+        has a `current_quantity` of 0, the lines are right, and the result is 0. If nothing shows which item was removed,
+        the result is -2250, and `check_balance` refuses the order so that the item does not ship.
+        """
         balance = self._order.amount("total_outstanding", self._currency)
         if any(line.quantity < item.quantity("quantity") for item, line in zip(items, lines, strict=True)):
             return 0
         if balance < 0 and all(item.has("current_quantity") for item in items):
             return 0
-        # The balance may be in the shop's currency.
+        # The balance may be in the shop's currency. If it is the whole total, use the total in the customer's currency.
         is_whole_total = balance and balance == self._order.amount(total_key, self._currency)
         return self._money(self._order, total_key) if is_whole_total else balance
 

@@ -134,7 +134,8 @@ def _starts_record(draft: Draft, order: OrderSnapshot) -> bool:
     """Return whether Orderwright takes over the record of an unpaid order with this read."""
     view = draft.view
     needs_record = order.pays_later or order.received is None or bool(view.placed.cash_on_delivery)
-    # The rules of direct orders count reshipped cash as received, and an upgrade must not cause a receipt.
+    # Suppose that an older release left the record with the shop, and staff reshipped an undelivered parcel with cash due.
+    # Orderwright's record counts that cash as received at once, so taking over would show a payment that nobody made.
     has_reshipped_cash = any(
         settled.replacement_id and cash_for_replacement(view, settled) for settled in view.returns.settlements()
     )

@@ -143,7 +143,9 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> PaymentResult:
     awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
     is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
     unexplained = max(0, order.refunded - draft.last_read.explained)
-    overpaid = max(0, draft.last_read.surplus - unexplained)  # its refund pays no debt
+    # A pending refund first returns what is left of the surplus. If the customer paid 10.00 for an item that the shop
+    # removed before the import, a pending refund of 15.00 counts as only 5.00 toward the debt.
+    overpaid = max(0, draft.last_read.surplus - unexplained)
     payment = PaymentResult(
         is_unpaid=draft.last_read.is_paid_later or not order.collected or order.received == 0,
         uncaptured=order.uncaptured if is_capture_due else 0,

@@ -1,4 +1,19 @@
-"""The state of an order's custom steps, rebuilt from their events."""
+"""The state of an order's custom steps, rebuilt from their events.
+
+A *call* runs the step's code. A *signal* is the outcome that a person or another system reports.
+
+| Status | Meaning |
+|---|---|
+| `planned` | The run has not started |
+| `running` | The call has started, and has no result yet |
+| `waiting` | The run waits for a signal, because the step has no code or its call returned `pending` |
+| `done` | The call or a signal reported success |
+| `skipped` | An operator skipped the step, or its deadline passed and `on_timeout` is `continue` |
+| `refused` | The call or a signal refused the order |
+| `timed_out` | The deadline passed, and `on_timeout` is `hold` or `cancel`. A late result of the call still counts |
+| `undoing` | A cancellation, a change of the order or a retry withdrew the run, and its `undo` has not finished |
+| `cancelled` | A cancellation withdrew the run, and no `undo` remains. After a change or a retry, a new run is `planned` |
+"""
 
 from collections.abc import Mapping
 from typing import Literal, assert_never

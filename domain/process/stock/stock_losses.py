@@ -97,7 +97,11 @@ def allocations_to_remove(stock: Stock, loss: Adjust, progress: Mapping[str, Pro
 def parcel_missed_by_count(
     stock: Stock, loss: Adjust, progress: Mapping[str, Progress], removed: Mapping[str, int]
 ) -> str | None:
-    """Return a parcel that keeps its units and may be packed. When it ships, they could be deducted a second time."""
+    """Return a parcel that keeps its units and may be packed. When it ships, they could be deducted a second time.
+
+    For example, 10 cups are on hand, and 2 of them are in a packed parcel. Staff count 8 on the shelf and write off 2,
+    which come out of the unallocated stock. When the parcel ships, the stock falls to 6, although the shelf holds 8.
+    """
     for parcel_id, parcel_progress in progress.items():
         lost = removed.get(parcel_id, 0)
         # If the parcel loses all its units or bears the whole loss, the check from `short_pick` is enough.
