@@ -14,7 +14,7 @@ from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.database import Database, open_session, transaction
 from tests.kit.orders import order_document
-from tests.kit.postgres.defaults import UNUSUAL_DEFAULTS, set_defaults
+from tests.kit.postgres.defaults import UNUSUAL_DEFAULTS, set_defaults, set_unusual_defaults
 
 VALUES = r"""SELECT current_setting('transaction_isolation'), '茶\n', '{NULL}'::text[], interval '26 hours',
 timestamptz '2026-01-02 03:04', 1 / 3::float8"""
@@ -51,14 +51,14 @@ def current(connection, names=UNUSUAL_DEFAULTS):
 
 @pytest.mark.parametrize("connect", [dedicated, borrowed, publisher, migrate.connect])
 def test_no_default_applies_to_orderwright_and_all_apply_to_the_application(connect, url, empty_database):
-    set_defaults(empty_database, UNUSUAL_DEFAULTS)
+    defaults = set_unusual_defaults(empty_database)
     with connect(url) as connection, psycopg.connect(url, autocommit=True, prepare_threshold=None) as application:
-        assert current(application) == UNUSUAL_DEFAULTS
+        assert current(application, defaults) == defaults
         assert connection.execute(VALUES).fetchone() == EXPECTED
         with transaction(connection):
             assert connection.execute(VALUES).fetchone() == EXPECTED
         assert not current(connection).items() & UNUSUAL_DEFAULTS.items()
-        assert current(application) == UNUSUAL_DEFAULTS
+        assert current(application, defaults) == defaults
 
 
 def test_a_short_transaction_timeout_does_not_apply(url, empty_database):
@@ -91,7 +91,7 @@ def test_the_url_overrides_timeouts_but_not_the_isolation_level(empty_database):
 
 @pytest.mark.parametrize("encoding", ["LATIN1", "SQL_ASCII", "SJIS"])
 def test_the_outbox_works_with_the_applications_settings_and_changes_none(empty_database, encoding):
-    set_defaults(empty_database, UNUSUAL_DEFAULTS)
+    set_unusual_defaults(empty_database)
     with psycopg.connect(empty_database, client_encoding=encoding) as connection:
         before = current(connection)
         outbox.create_table(connection)

@@ -26,6 +26,16 @@ UNUSUAL_DEFAULTS = {
 }
 
 
+def set_unusual_defaults(dsn: str) -> dict[str, str]:
+    """Set and return those of `UNUSUAL_DEFAULTS` that the server's version accepts."""
+    defaults = dict(UNUSUAL_DEFAULTS)
+    with psycopg.connect(dsn) as connection:
+        if connection.info.server_version >= 190_000:  # PostgreSQL 19 accepts only "on"
+            del defaults["standard_conforming_strings"]
+    set_defaults(dsn, defaults)
+    return defaults
+
+
 def set_defaults(dsn: str, defaults: Mapping[str, str]) -> None:
     with psycopg.connect(dsn) as connection:
         database = Identifier(connection.info.dbname)

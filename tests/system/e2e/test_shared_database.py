@@ -10,7 +10,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from orderwright import outbox
 from orderwright.infrastructure.postgres import migrate
 from tests.kit.docs.page import run, run_script
-from tests.kit.postgres.defaults import UNUSUAL_DEFAULTS, set_defaults
+from tests.kit.postgres.defaults import set_unusual_defaults
 from tests.kit.program import Program, order_line
 from tests.kit.terminal import answer_prompts, orderwright_command
 from tests.kit.waiting import await_that
@@ -45,7 +45,7 @@ def not_utf8(request, postgres_server):
 
 @pytest.mark.parametrize("route", ["direct", "pooled"])
 def test_orders_are_fulfilled_with_unusual_defaults(route, request, tmp_path, shared, simulator):
-    set_defaults(shared, UNUSUAL_DEFAULTS)
+    set_unusual_defaults(shared)
     url = shared if route == "direct" else request.getfixturevalue("pgbouncer").dsn_for(shared)
     settings = {"DATABASE_URL": url, "ORDERWRIGHT_OUTBOX_URL": url, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
     program = Program(tmp_path, settings | VARIABLES)
