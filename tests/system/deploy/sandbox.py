@@ -31,9 +31,10 @@ NAMESPACES = (
     *("unshare", "--mount", "--pid", "--net", "--ipc", "--fork", "--kill-child"),
 )
 SETUP_SCRIPT = """
+umask 022
 mount -t tmpfs -o mode=755 tmpfs "$1"
 cd "$1"
-mkdir changed work root
+mkdir changed work root checkout-changed checkout-work
 mount -t overlay -o "lowerdir=/,upperdir=changed,workdir=work" overlay root
 cd root
 mount --rbind /dev dev
@@ -41,7 +42,10 @@ mount -t proc proc proc
 mount -t tmpfs -o mode=755 tmpfs run
 mkdir -p run/postgresql ".$2" var/lib/postgresql
 chown postgres: run/postgresql
-[ -e ".$2/pyproject.toml" ] || mount --bind "$2" ".$2"
+# The overlay of / omits a checkout on another file system. With a bind mount, chmod would change the host's files.
+if [ ! -e ".$2/pyproject.toml" ]; then
+    mount -t overlay -o "lowerdir=$2,upperdir=$1/checkout-changed,workdir=$1/checkout-work" overlay ".$2"
+fi
 ip link set lo up
 echo ready
 exec chroot . env --ignore-signal=CHLD sleep infinity
@@ -99,6 +103,8 @@ class Sandbox:
         (self._init_pid,) = Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text().split()
         for program in (ROOT, Path(sys.executable).resolve()):
             self.run_script(f"chmod o+x {' '.join(map(str, program.parents))}")  # let sandbox users run it
+        # Only its owner may be able to read the checkout, as with mode 700. The overlay copies each file that changes.
+        self.run_script(f"find {ROOT} -name .git -prune -o ! -perm -o=r -exec chmod o+rX {{}} +")
         self.write("/usr/local/bin/sudo", SUDO)
         self.write("/usr/bin/systemctl", f'#!/bin/sh\nexec {sys.executable} -I {FAKE_SYSTEMCTL} "$@"\n')
 
@@ -112,9 +118,9 @@ class Sandbox:
         self.run_script(f'cat >"{path}" && chmod 755 "{path}"', stdin=text)
 
     def command(self, script: str) -> list[str]:
-        """Return the host's command that runs a shell script in the sandbox as root."""
+        """Return the host's command that runs a shell script in the sandbox as root, with Debian's umask."""
         enter = ["nsenter", f"--target={self._init_pid}", "--all", "--root", "--wd"]
-        return [*enter, "bash", "-euo", "pipefail", "-c", script]
+        return [*enter, "bash", "-euo", "pipefail", "-c", f"umask 022; {script}"]
 
     def run_script(self, script: str, *, stdin: str = "", within_s: float = 180, code: int = 0) -> str:
         """Run a shell script as root and return its output. Fail the test unless it exits with `code`."""
