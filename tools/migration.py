@@ -1,11 +1,14 @@
-"""Generate the next migration from changed SQL function files: `make migration NAME=what_it_does`.
+"""Write the changed SQL functions into the next release's migration: `make migration NAME=what_it_does`.
 
 `migrations/functions` holds the desired definition of each database function. Every function that differs from the
-result of the existing migrations is copied in full into the new one. The migration is first tested on a temporary
-database, and changes that CREATE OR REPLACE cannot make are rejected with instructions.
+last release is copied in full into the migration. The functions are first tested on a temporary database, and changes
+that CREATE OR REPLACE cannot make are rejected with instructions.
+
+A release has at most one migration. If it exists, only the text between its two marker comments is replaced.
 """
 
 import re
+import shutil
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,12 +16,16 @@ from typing import Any
 
 import psycopg
 
+from orderwright.infrastructure.postgres import migrate
 from tests.kit.servers.postgres import postgres_server_in
+from tests.kit.stored_formats import END_OLDER_PROCESSES, released
 
 ROOT = Path(__file__).parents[1]
 FUNCTIONS = ROOT / "migrations/functions"
 MIGRATIONS = ROOT / "migrations"
 HEADER_PLACEHOLDER = "-- (Describe what changes, why, and how it affects processes running the previous release.)"
+BEGIN_FUNCTIONS = "-- Start of the functions that `make migration` copies from migrations/functions.\n"
+END_FUNCTIONS = "-- End of the copied functions.\n"
 SKIP_BODY_CHECKS = "SET LOCAL check_function_bodies = off; -- they may call each other\n\n"
 
 Connection = psycopg.Connection[Any]
@@ -84,6 +91,30 @@ def migration_to(directory: Path, connection: Connection) -> str:
     return text
 
 
+def with_functions(sql: str, directory: Path, connection: Connection) -> str:
+    """Return the migration `sql` with the current function changes. The database must be that of the last release.
+
+    Handwritten statements stay in place: a new column above the functions, or a trigger that calls one below them.
+    """
+    if BEGIN_FUNCTIONS in sql:
+        above, _, rest = sql.partition(BEGIN_FUNCTIONS)
+        _, end_marker, below = rest.partition(END_FUNCTIONS)
+        if not end_marker:
+            raise CannotReplace(f"Restore this line after the migration's functions: {END_FUNCTIONS.strip()}")
+    else:
+        above, ending, rest = sql.partition(f"\n{END_OLDER_PROCESSES}")
+        below = ending + rest
+    with connection.transaction(force_rollback=True):
+        try:
+            connection.execute(above.encode())
+        except psycopg.Error as error:
+            raise CannotReplace(f"The statements above the migration's functions failed: {error}") from error
+        functions = migration_to(directory, connection)
+    if not functions and BEGIN_FUNCTIONS not in sql:
+        return sql
+    return f"{above.rstrip()}\n\n{BEGIN_FUNCTIONS}{functions}{END_FUNCTIONS}{below}"
+
+
 def _reject_immutable_changes(connection: Connection, changed: list[str]) -> None:
     """Reject changes to immutable functions: results stored in columns and indexes would not be recomputed."""
     query = """
@@ -118,25 +149,35 @@ def _dry_run(connection: Connection, text: str, desired: Definitions) -> None:
 
 
 def main(name: str) -> None:
-    """Write the migration file and print the next step."""
+    """Create or rewrite the migration file, and print the next step. An existing file keeps its name."""
     if not re.fullmatch(r"[a-z0-9_]+", name):
         raise CannotReplace(
             "Invalid NAME. Use lowercase letters, digits and underscores: make migration NAME=cheaper_checks"
         )
+    number = released()["migration"] + 1
+    path = next(MIGRATIONS.glob(f"{number:04}_*.sql"), MIGRATIONS / f"{number:04}_{name}.sql")
+    is_new = not path.exists()
+    before = f"{HEADER_PLACEHOLDER}\n" if is_new else path.read_text(encoding="utf-8")
     with (
         TemporaryDirectory(prefix="migration-") as directory,
+        TemporaryDirectory(prefix="released-") as released_migrations,
         postgres_server_in(Path(directory)) as server,
-        server.migrated_database() as dsn,
-        psycopg.connect(dsn, autocommit=True) as connection,
+        server.empty_database() as dsn,
     ):
-        text = migration_to(FUNCTIONS, connection)
-    if not text:
+        for file in MIGRATIONS.glob("*.sql"):
+            if int(file.name[:4]) < number:
+                shutil.copy(file, released_migrations)
+        migrate.up(dsn, folder=Path(released_migrations))
+        with psycopg.connect(dsn, autocommit=True) as connection:
+            after = with_functions(before, FUNCTIONS, connection)
+    if after == before:
         print("No migration needed: the function files match the existing migrations.")
         return
-    number = 1 + max(int(path.name[:4]) for path in MIGRATIONS.glob("*.sql"))
-    path = MIGRATIONS / f"{number:04}_{name}.sql"
-    path.write_text(f"{HEADER_PLACEHOLDER}\n\n{text}", encoding="utf-8")
-    print(f"Created migrations/{path.name}. Replace its first line with the reason for the change.")
+    path.write_text(after, encoding="utf-8")
+    if is_new:
+        print(f"Created migrations/{path.name}. Replace its first line with the reason for the change.")
+    else:
+        print(f"Rewrote migrations/{path.name}. Update its header, and recreate any database that has applied it.")
 
 
 if __name__ == "__main__":

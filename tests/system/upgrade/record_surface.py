@@ -1,7 +1,7 @@
-"""Record the public surface of a release: `.venv/bin/python -m tests.system.upgrade.record_surface COMMIT`.
+"""Record a release's interfaces and stored formats: `python -m tests.system.upgrade.record_surface COMMIT`.
 
-The record is committed, so that the test also runs in a clone without the history. Each release replaces the record of
-the one before it, whose surface it contains.
+The records are committed, so that the tests also run in a clone without the history. Each release replaces the records
+of the one before it.
 """
 
 import argparse
@@ -12,25 +12,41 @@ import sys
 import tempfile
 from pathlib import Path
 
+from tests.kit import stored_formats
 from tests.system.upgrade.releases import unpack
 
 RECORD = Path(__file__).with_name("released_surface.json")
 
 
-def record(commit: str) -> str:
-    """Run `surface.py` on the commit's source code, and return JSON with one line for each interface."""
+def record(commit: str) -> None:
+    """Describe the commit's source code, and write both records."""
     with tempfile.TemporaryDirectory() as folder:
         unpack(commit, Path(folder))
-        environment = {**os.environ, "PYTHONPATH": os.pathsep.join([f"{folder}/src", folder])}
-        command = [sys.executable, Path(__file__).with_name("surface.py")]
-        surface = json.loads(subprocess.check_output(command, cwd=folder, env=environment, timeout=120))
-    lines = ",\n".join(
-        f"{json.dumps(key)}:{json.dumps(value, separators=(',', ':'))}" for key, value in surface.items()
-    )
-    return f'{{"commit":"{commit}","surface":{{\n{lines}\n}}}}\n'
+        surface = run_script(Path(__file__).with_name("surface.py"), folder)
+        description = run_script(stored_formats.__file__, folder)
+    _write(RECORD, {"commit": commit}, "surface", surface)
+    formats = description.pop("formats")
+    _write(stored_formats.RECORD, {"commit": commit, **description}, "formats", formats)
+
+
+def run_script(script, source, *arguments):
+    """Run a script with the product in the source tree `source`, and return its JSON output."""
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([f"{source}/src", str(source)])}
+    command = [sys.executable, "-P", script, *arguments]
+    return json.loads(subprocess.check_output(command, cwd=source, env=environment, timeout=120))
+
+
+def _write(path, header, name, entries):
+    """Write JSON with one line for each entry, so that a diff shows what a release has changed."""
+    lines = ",\n".join(f"{_compact(key)}:{_compact(value)}" for key, value in entries.items())
+    path.write_text(f'{_compact(header).removesuffix("}")},"{name}":{{\n{lines}\n}}}}\n', encoding="utf-8")
+
+
+def _compact(value):
+    return json.dumps(value, separators=(",", ":"))
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit", help="the commit of the release")
-    RECORD.write_text(record(parser.parse_args().commit), encoding="utf-8")
+    record(parser.parse_args().commit)

@@ -18,8 +18,10 @@ from tests.kit.program import Program
 from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.selection import new_rabbitmq
 from tests.kit.waiting import await_that
+from tests.system.upgrade import unreadable
 from tests.system.upgrade.installation import Installation
 from tests.system.upgrade.load_balancer import LoadBalancer
+from tests.system.upgrade.record_surface import run_script
 from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
 from tests.system.upgrade.traffic import (
     IN_STOCK,
@@ -167,6 +169,11 @@ def check_doctor(release):
     assert {finding["check"] for finding in failures} <= IGNORED_CHECKS, str(failures)
 
 
+def check_readable(previous):
+    """Decode every event and job with the previous release, whose processes may have met only some of them."""
+    assert run_script(unreadable.__file__, previous.program.source, previous.dsn) == []
+
+
 def switch(fleet, traffic, source, target, sku):
     """Follow the manual with the target release, which must finish the source's refund and its backorders of the SKU."""
     backorders = place_backorders(source, traffic, sku)
@@ -247,6 +254,7 @@ def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
             current, other = old, new
             for number in range(switch_count):
                 switch(fleet, traffic, current, other, f"LID-{number}")
+                check_readable(old)
                 current, other = other, current
                 if number == 0:
                     traffic.add_channel("LATE", stack.enter_context(database_client(old.program)))
@@ -259,6 +267,7 @@ def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
         assert current.attention() == set()
         for name in fleet.commands:
             fleet.stop(name)
+        check_readable(old)
         check_everything_happened_once(traffic, simulator, database)
 
     on_hand = {row["sku"]: row["on_hand"] for row in current.query("stock show") if row["on_hand"]}

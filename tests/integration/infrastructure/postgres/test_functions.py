@@ -112,6 +112,28 @@ def test_missing_function_file_is_an_error(connection: Connection, directory: Pa
         migration_to(directory, connection)
 
 
+def test_rewriting_a_migration_replaces_its_functions_and_keeps_its_other_statements(connection, directory):
+    above = "-- Adds a column.\n\nALTER TABLE holders ADD COLUMN later integer;\n"
+    below = "\nSELECT end_older_processes();\n"
+    assert migration.with_functions(above + below, directory, connection) == above + below
+
+    function = directory / "later.sql"
+    function.write_text(
+        "CREATE OR REPLACE FUNCTION later() RETURNS integer LANGUAGE sql AS 'SELECT max(later) FROM holders';\n"
+    )
+    first = migration.with_functions(above + below, directory, connection)
+    assert first.startswith(above)
+    assert first.endswith(below)
+    edit(function, "max(", "min(")
+    second = migration.with_functions(first, directory, connection)
+    assert second == first.replace("max(", "min(") != first
+
+    with pytest.raises(CannotReplace, match="Restore this line"):
+        migration.with_functions(second.replace(migration.END_FUNCTIONS, ""), directory, connection)
+    connection.execute(second)
+    assert migration_to(directory, connection) == ""
+
+
 def test_invalid_migration_name_is_rejected() -> None:
     with pytest.raises(CannotReplace, match="make migration NAME=cheaper_checks"):
         migration.main("Cheaper checks")
