@@ -1,7 +1,9 @@
 """End a finished command although threads of the shop's code are still running.
 
 Python waits for such threads at exit, so a deploy or a supervisor would never see the command end. A signal interrupts
-that wait, as Ctrl-C would. Python then exits as usual: it runs the exit handlers, closes files and keeps the exit code.
+that wait, as Ctrl-C would. Python then treats the threads as daemon threads and exits as usual, whereas `os._exit` would
+lose the shop's buffered writes. As with any daemon thread, Python aborts if one is printing at that moment.
+
 This needs two private names of CPython, which `test_shared_process.py` checks.
 """
 

@@ -38,6 +38,8 @@ def follow_the_guide(source):
     rest = rest.replace(last_field, f"{last_field}    {GUIDE.span('ticket:')}\n", 1)
     events.write_text(before + name + rest, encoding="utf-8")
     number = stored_formats.released()["migration"] + 1
+    for migration in package.glob(f"migrations/{number:04}_*.sql"):  # this checkout may end the previous release
+        migration.write_text(migration.read_text(encoding="utf-8").replace(stored_formats.END_OLDER_PROCESSES, ""))
     if not list(package.glob(f"migrations/{number:04}_*.sql")):
         (package / f"migrations/{number:04}_hold_ticket.sql").write_text("-- This release reads a hold's ticket.\n")
 

@@ -146,9 +146,9 @@ def test_a_total_that_differs_causes_the_first_warning_if_no_row_is_doubtful():
     assert (len(rows), warnings[0]) == (3, "the file has a total of 12, but its products add up to 24")
 
 
-def test_the_totals_of_sections_agree_with_the_products():
-    _, warnings = read("A,3 / B,2 / Subtotal,5 / C,4 / D,2 / Subtotal,6")
-    assert not any("add up to" in warning for warning in warnings)
+def test_two_totals_that_add_up_to_the_rows_do_not_hide_a_booked_category():
+    _, warnings = read("Cups,12 / CUP-A,7 / CUP-B,5 / Subtotal,12 / Grand Total,12")
+    assert warnings[0] == "the file has a total of 12, but its products add up to 24"
 
 
 def test_a_total_that_names_a_warehouse_is_never_booked_silently():
