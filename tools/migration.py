@@ -24,7 +24,9 @@ ROOT = Path(__file__).parents[1]
 FUNCTIONS = ROOT / "migrations/functions"
 MIGRATIONS = ROOT / "migrations"
 HEADER_PLACEHOLDER = "-- (Describe what changes, why, and how it affects processes running the previous release.)"
-BEGIN_FUNCTIONS = "-- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.\n"
+BEGIN_FUNCTIONS = (
+    "-- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.\n"
+)
 END_FUNCTIONS = "-- End of the copied functions.\n"
 SKIP_BODY_CHECKS = "SET LOCAL check_function_bodies = off; -- they may call each other\n\n"
 

@@ -2,6 +2,27 @@
 
 `application.engine` describes a job's states, and what follows a conflict, a lost lease or a lost response.
 
+The database is the only queue, and a worker remembers no job that it has not claimed. It takes its next job like this:
+
+1. Each step and service has two queues. *Checkout* jobs go by their order's acceptance, and the *backlog* by due time.
+2. An order's first job and its direct successors are checkout jobs. A timer is not, and neither is a job that a person
+   or a webhook causes. After the allocation, a failure or a wait of ten seconds moves a job to the backlog. Before it,
+   only such a wait in an outage does, because the sequence of orders decides who gets scarce stock.
+3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has room for:
+   two per concurrent call. If a rate limit or a circuit breaker restricts the service, its grants decide instead.
+4. Checkout jobs go first. The backlog goes first in every tenth claim for its service, or in every second if it
+   precedes the allocation and needs no grants.
+5. A worker continues its own orders while it has room, unless earlier checkout jobs of that step wait for the service.
+
+These rules are outside that model:
+
+- Half of a breaker's probes are the newest jobs, and retries go last until it closes: the oldest jobs may all fail.
+- A suspected poison job runs alone, so that another crash interrupts no other job.
+- A full worker forwards wake-ups, because the broker delivers each to only one worker.
+- The backlog gets only a part of a batch, because a checkout needs several batches.
+- A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call.
+  Otherwise a busy worker would queue and reload its orders at every step. One batch without an answer ends this.
+
 States of a worker:
 
 - Registering: at startup and after losing its lease, it discards everything in memory and acquires a new lease.
@@ -19,5 +40,5 @@ Invariants:
 - A slow service or a broken order does not stop the others. Each service has its own pool of calls. A batch that raises
   an exception is repeated one order at a time, and only the failing order's jobs are retried or become dead letters.
 
-Reading order: `loop`, `claimed_jobs`, `bulkhead`, `job_claiming`, `service_calls`, `lease`, then `worker`.
+Reading order: `loop`, `claimed_jobs`, `bulkhead`, `job_claiming`, `poison_jobs`, `service_calls`, `lease`, then `worker`.
 """

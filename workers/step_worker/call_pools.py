@@ -93,6 +93,8 @@ class CallPool(ABC):
         self.lost = 0
         self.busy: set[Caller] = set()
         self.wait_s = 0.0
+        self.answers = 0  # since the worker's last batch
+        self.is_fast = False
         self._work = work
         self._queue: SimpleQueue[QueuedCall | None] = SimpleQueue()
         self._lock = threading.Lock()
@@ -127,6 +129,11 @@ class CallPool(ABC):
     def demand(self) -> int:
         """Return the approximate number of running and queued calls."""
         return len(self.busy) + self._queue.qsize()
+
+    def count_answers(self) -> None:
+        """Update `is_fast`: it begins with more answers than callers in one batch, and ends with a batch without any."""
+        self.is_fast = self.answers > (0 if self.is_fast else self.size)
+        self.answers = 0
 
     def callers(self) -> list[Caller]:
         with self._lock:

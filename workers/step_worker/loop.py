@@ -107,9 +107,9 @@ class WorkerLoop:
         """Return the current time between polls for due jobs."""
         return self._claims.sweep_interval_s()
 
-    def deferred_services(self) -> frozenset[str]:
+    def waiting_services(self) -> frozenset[str]:
         """Return the services that have more due jobs than this worker can start soon."""
-        return self._claims.deferred_services()
+        return self._claims.waiting_services()
 
     def drain(self) -> None:
         """Stop claiming and starting jobs. Afterwards, call `drain_once` instead of `run_once`."""

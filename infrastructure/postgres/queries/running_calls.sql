@@ -12,4 +12,4 @@ SET state = 'running', holder = %(holder)s, epoch = nextval('epochs'), parked_on
     crashes = CASE WHEN r.lost_by = ANY (%(former)s::integer[]) THEN greatest(r.crashes - 1, 0) ELSE r.crashes END
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (%(order_id)s, %(step)s, %(part)s, %(ordinal)s)
   AND (r.state = 'ready' OR r.holder = ANY (%(former)s::integer[]))
-RETURNING r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency
+RETURNING r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency, r.is_checkout

@@ -13,7 +13,7 @@ from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.kit.contracts.stock import CUPS, TEN_RECEIVED, append_stock_events
-from tests.kit.contracts.store_helpers import HOUR, append_request
+from tests.kit.contracts.store_helpers import HOUR, append_request, claim_due
 from tests.kit.waiting import await_that
 
 
@@ -46,7 +46,7 @@ def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
 
 def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store = waiting.storage.store()
-    store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
+    claim_due(store, 100, [Step.ALLOCATE], store.register("slow", HOUR))
     stall = job_queue.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
     assert stall is not None
     assert "worker slow has claimed 1 of these orders" in stall.why

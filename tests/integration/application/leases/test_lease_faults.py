@@ -23,7 +23,7 @@ from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.kit.contracts.store_helpers import enqueue, run_key, settle
+from tests.kit.contracts.store_helpers import claim_due, enqueue, run_key, settle
 from tests.kit.faults.proxy import Proxy
 from tests.kit.lease_holder import NAME, prepare
 from tests.kit.paths import ROOT
@@ -163,7 +163,7 @@ def claim_when_due(store: PostgresStore, holder: DomainHolder) -> Sequence[Job]:
     runs: list[Job] = []
 
     def claimed() -> bool:
-        runs.extend(store.claim(["o1"], list(Step), holder))
+        runs.extend(claim_due(store, 100, list(Step), holder))
         return bool(runs)
 
     await_that(claimed, within_s=20.0)

@@ -12,7 +12,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.kit.contracts.store_helpers import enqueue, run_key
+from tests.kit.contracts.store_helpers import claim_due, enqueue, run_key
 from tests.kit.waiting import await_that
 
 LEASE_DURATION = timedelta(seconds=30)
@@ -53,7 +53,7 @@ def test_list_shows_workers_until_they_are_dead_and_own_no_jobs(database: str) -
         busy = store.register("busy", LEASE_DURATION)
         idle = store.register("idle", LEASE_DURATION)
         enqueue(store, run_key())
-        store.claim(["o1"], list(Step), busy)
+        claim_due(store, 100, list(Step), busy)
         assert listed() == {"busy": ("held", 1), "idle": ("held", 0)}
 
         store.abandon(busy)

@@ -12,6 +12,7 @@ from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Trans
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
+from tests.kit.contracts.store_helpers import claim_due
 from tests.kit.logs import capture_logs
 from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until
 from tests.kit.silent_listener import SilentAppendListener
@@ -70,7 +71,7 @@ def test_sends_wakeup_for_due_timer(shop: PostgresPipeline) -> None:
 def test_sends_wakeups_for_jobs_of_dead_worker(shop: PostgresPipeline, how: str) -> None:
     shop.place("o1")
     holder = shop.store.register("doomed", HOUR)
-    shop.store.claim(["o1"], list(Step), holder)
+    claim_due(shop.store, 100, list(Step), holder)
     sent = WakeUpRecorder()
     relay(shop, sent).poll()
     assert sent.pairs == []
@@ -125,7 +126,7 @@ def test_backlog_of_one_step_does_not_delay_others(shop: PostgresPipeline) -> No
 
 def test_requeues_orphans_despite_backlog(shop: PostgresPipeline) -> None:
     shop.place("o1")
-    shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
+    claim_due(shop.store, 100, list(Step), shop.store.register("doomed", HOUR))
     shop.store.sql("DELETE FROM holders")
     relay(shop, WakeUpRecorder(), backlog=1_000).poll()
     assert [row.state for row in shop.store.runs()] == ["ready"]
@@ -206,7 +207,7 @@ def test_sleeps_until_next_job_is_due(shop: PostgresPipeline) -> None:
 
 def test_keeps_polling_while_a_job_is_claimed(shop: PostgresPipeline) -> None:
     shop.place("o1")
-    shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
+    claim_due(shop.store, 100, list(Step), shop.store.register("doomed", HOUR))
     assert (
         Relay(
             shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener()

@@ -8,6 +8,7 @@ import pytest
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker import loop
+from tests.kit.contracts.store_helpers import claim_due
 from tests.kit.shop.pipeline import expedite_runs, step_once
 from tests.kit.worker_fakes import rows
 
@@ -64,7 +65,7 @@ def test_the_next_sweep_requeues_the_job_of_a_dead_worker(shop):
     worker = idle_worker(shop, paused=frozenset(Step))
     shop.place("o1")
     dead = shop.store.register("dead", timedelta(minutes=1))
-    assert shop.store.claim(["o1"], [Step.RISK], dead)
+    assert claim_due(shop.store, 100, [Step.RISK], dead)
     shop.store.renew(dead, timedelta(0))
     step_once(worker)
     assert [(job.state, job.crashes) for job in shop.store.runs("o1")] == [("ready", 1)]

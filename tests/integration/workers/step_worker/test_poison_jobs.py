@@ -15,6 +15,7 @@ from orderwright.domain import outside
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay
+from tests.kit.contracts.store_helpers import claim_due
 from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import FakeBreakers
@@ -27,7 +28,7 @@ def crash(shop: PostgresPipeline, *orders: str, times: int = 2) -> None:
     """Simulate workers that crash while holding the runs of these orders."""
     for _ in range(times):
         holder = shop.store.register("doomed", timedelta(hours=1))
-        shop.store.claim(orders, list(Step), holder) or shop.store.claim_suspect(list(Step), holder)
+        claim_due(shop.store, 100, list(Step), holder) or shop.store.claim_suspect(list(Step), holder)
         shop.store.sql("DELETE FROM holders WHERE id = %s", holder.id)
         assert shop.store.requeue_orphans(thorough=True) == len(orders)
         expedite_runs(shop)
