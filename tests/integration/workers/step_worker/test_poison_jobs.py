@@ -28,7 +28,7 @@ def crash(shop: PostgresPipeline, *orders: str, times: int = 2) -> None:
     """Simulate workers that crash while holding the runs of these orders."""
     for _ in range(times):
         holder = shop.store.register("doomed", timedelta(hours=1))
-        claim_due(shop.store, 100, list(Step), holder) or shop.store.claim_suspect(list(Step), holder)
+        claim_due(shop.store, len(orders), list(Step), holder) or shop.store.claim_suspect(list(Step), holder)
         shop.store.sql("DELETE FROM holders WHERE id = %s", holder.id)
         assert shop.store.requeue_orphans(thorough=True) == len(orders)
         expedite_runs(shop)
