@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.ports.store import JobDisposition
 from orderwright.domain.process.core.jobs import DesiredJob, Job
-from tests.kit.contracts.store_helpers import HOUR, Store, append_request, outcomes, run_key, texts
+from tests.kit.contracts.store_helpers import HOUR, Store, append_request, claim, outcomes, run_key, texts
 
 DEADLINE_S = 60.0
 
@@ -46,7 +46,7 @@ class TransactionContract:
     def test_failed_transaction_is_rolled_back(self, store: Store) -> None:
         store.append([append_request({}, ("order-o1", "before"), new_jobs=[DesiredJob(run_key())])])
         holder = store.register("test", lease=HOUR)
-        [run] = store.claim(["o1"], [run_key().step], holder)
+        run = claim(store, run_key(), holder)
         before = (store.runs(), texts(store.read_all(after=0)))
         with pytest.raises(_Interrupted):
             _append_and_fail(store, run)

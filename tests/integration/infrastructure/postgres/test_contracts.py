@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.kit.contracts import event_store, job_queue, job_results, poison_jobs, stock, transactions
+from tests.kit.contracts import checkout_queues, event_store, job_queue, job_results, poison_jobs, stock, transactions
 from tests.kit.contracts.store_helpers import Advance
 from tests.kit.postgres.stores import age
 
@@ -40,6 +40,10 @@ class TestTransaction(transactions.TransactionContract):
 
 
 class TestClaiming(job_queue.ClaimingContract):
+    """Runs the contract against PostgreSQL."""
+
+
+class TestCheckoutQueues(checkout_queues.CheckoutQueueContract):
     """Runs the contract against PostgreSQL."""
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.kit.contracts import event_store, job_queue, job_results, poison_jobs, stock, transactions
+from tests.kit.contracts import checkout_queues, event_store, job_queue, job_results, poison_jobs, stock, transactions
 from tests.kit.contracts.store_helpers import Advance
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore
@@ -40,6 +40,10 @@ class TestTransaction(transactions.TransactionContract):
 
 
 class TestClaiming(job_queue.ClaimingContract):
+    pass
+
+
+class TestCheckoutQueues(checkout_queues.CheckoutQueueContract):
     pass
 
 
