@@ -46,7 +46,7 @@ def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
 
 def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store = waiting.storage.store()
-    claim_due(store, 100, [Step.ALLOCATE], store.register("slow", HOUR))
+    claim_due(store, 1, [Step.ALLOCATE], store.register("slow", HOUR))
     stall = job_queue.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
     assert stall is not None
     assert "worker slow has claimed 1 of these orders" in stall.why

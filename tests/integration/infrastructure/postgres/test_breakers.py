@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.contracts import breakers
-from tests.kit.contracts.store_helpers import claim_due
+from tests.kit.contracts.store_helpers import claim
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_waiting_count_includes_only_due_unclaimed_jobs_of_the_steps(
     later = store.now() + timedelta(hours=1)
     wants = [DesiredJob(JobKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
     store.enqueue_missing([*wants, DesiredJob(JobKey("o-1", Step.VOID), later), DesiredJob(JobKey("o-1", Step.NOTIFY))])
-    claim_due(store, 100, [Step.CAPTURE], store.register("w", timedelta(seconds=30)))
+    claim(store, wants[0].key, store.register("w", timedelta(seconds=30)))
     assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 100) == 4
     assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 2) == 2
     store.close()
