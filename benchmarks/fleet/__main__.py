@@ -8,6 +8,9 @@ nothing, which favors it. The benchmark fails unless each order had exactly one 
 In `late-workers`, two workers start once the first worker has finished a call. `first_call_s` is the longest time from
 such a worker's registration to the start of its first call. It is absent if one of them made no call.
 
+In the `warm` cases, bursts of orders whose call returns at once come first, until every worker has made ten such calls.
+The figures omit those orders.
+
 Only Orderwright has these figures:
 
 - `closed_s`: the time until the last order is closed.
@@ -26,7 +29,7 @@ import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
@@ -35,7 +38,7 @@ from statistics import median
 
 from benchmarks.commit_comparison import ROOT, copy_of
 from benchmarks.deployed import CONNECTIONS, IS_IDLE, TIMEOUT_S, Deployment, Pipeline, deploy
-from benchmarks.fleet.slow_call import Call, read_calls
+from benchmarks.fleet.slow_call import FAST_PREFIX, Call, read_calls
 from benchmarks.fleet.with_orderwright import SINGLE_PREFIX
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
@@ -49,6 +52,8 @@ from tests.kit.servers.rabbitmq import find_server_script
 
 THREADS = 16
 SINGLE_ORDERS = 10
+FAST_CALLS_PER_WORKER = 10
+MAX_FAST_BURSTS = 20
 WARMUP_S = 3.0  # a worker registers before it consumes its queues
 POLL_S = 0.2
 SYSTEMS = ("orderwright-pgmq", "orderwright-rabbitmq", "celery")
@@ -61,7 +66,9 @@ POSTGRES_SETTINGS = {"max_connections": "400", "shared_preload_libraries": "pg_s
 STATEMENTS = """
     SELECT coalesce(sum(calls), 0)::float, coalesce(sum(calls) FILTER (WHERE strpos(query, 'pgmq.read(') > 0), 0)::float
     FROM pg_stat_statements"""
-CLOSED_ORDERS = "SELECT count(*), extract(epoch FROM max(recorded_at))::float FROM events WHERE type = 'OrderClosed'"
+CLOSED_ORDERS = """
+    SELECT count(*), extract(epoch FROM max(recorded_at))::float FROM events
+    WHERE type = 'OrderClosed' AND NOT starts_with(stream, %s)"""
 REGISTERED_AT = "SELECT extract(epoch FROM min(started_at))::float FROM holders WHERE name LIKE %s"
 ORDER_MS = "SELECT 1000 * extract(epoch FROM max(recorded_at) - min(recorded_at))::float FROM events WHERE stream = %s"
 
@@ -72,6 +79,7 @@ class Case:
     orders: int
     late_workers: int = 0
     call_s: float = 3.0
+    is_warm: bool = False
 
     @property
     def ideal_s(self) -> float:
@@ -91,6 +99,9 @@ CASES = {
     "2-workers": Case(workers=2, orders=200),
     "8-workers": Case(workers=8, orders=200),
     "24-workers": Case(workers=24, orders=600),
+    "2-warm-workers": Case(workers=2, orders=200, is_warm=True),
+    "8-warm-workers": Case(workers=8, orders=200, is_warm=True),
+    "24-warm-workers": Case(workers=24, orders=600, is_warm=True),
     "late-workers": Case(workers=1, late_workers=2, orders=200),
 }
 
@@ -103,8 +114,15 @@ def measure_orderwright(case: Case, *, rabbitmq: bool, checkout: Path = ROOT) ->
         pipeline.client() as client,
     ):
         orders = (pipeline.simulator.folder / "orders.jsonl").read_bytes().splitlines()
+
+        def run_fast_orders(prefix: str) -> None:
+            pipeline.cli("stock", "receive", "--file", "stock.csv", "--delivery", prefix)
+            documents = map(json.loads, orders[: case.orders])
+            client.submit_many([order | {"order_id": prefix + order["order_id"]} for order in documents])
+            pipeline.wait_until(IS_IDLE)
+
         pipeline.execute("CREATE EXTENSION pg_stat_statements; SET pg_stat_statements.track = none")
-        time.sleep(WARMUP_S)
+        _warm_up(case, calls_file=calls_file, submit=run_fast_orders)
         pipeline.execute("SELECT pg_stat_statements_reset()")
         started = time.time()
         client.submit_many(orders[: case.orders])
@@ -113,7 +131,7 @@ def measure_orderwright(case: Case, *, rabbitmq: bool, checkout: Path = ROOT) ->
         connections += [pipeline.row(CONNECTIONS)[0] for _ in _poll(calls_file, until=case.orders)]
         pipeline.wait_until(IS_IDLE)
         statements, _ = pipeline.row(STATEMENTS)
-        closed, closed_at = pipeline.row(CLOSED_ORDERS)
+        closed, closed_at = pipeline.row(CLOSED_ORDERS, f"order-{FAST_PREFIX}")
         assert closed == case.orders, f"{closed} of {case.orders} orders are closed"
         workers = pipeline.pids("worker")
         registered = {pid: pipeline.row(REGISTERED_AT, f"worker@%:{pid}")[0] for pid in late}
@@ -143,9 +161,12 @@ def measure_celery(case: Case) -> Result:
             with ThreadPoolExecutor() as threads:
                 return dict(threads.map(start_worker, range(count)))
 
+        def submit(prefix: str) -> None:
+            stack.enter_context(peer_process(f"{CELERY} {case.orders} {prefix}", environment))
+
         first = start_workers(case.workers)
-        time.sleep(WARMUP_S)
-        stack.enter_context(peer_process(f"{CELERY} {case.orders}", environment))
+        _warm_up(case, calls_file=calls_file, submit=submit)
+        submit("SLOW-")
         started = time.time()
         list(_poll(calls_file, until=1))
         late = start_workers(case.late_workers)
@@ -186,6 +207,21 @@ def _deployment(case: Case, *, calls_file: Path, rabbitmq: bool, checkout: Path)
         rabbitmq=rabbitmq,
         postgres_settings=POSTGRES_SETTINGS,
     )
+
+
+def _warm_up(case: Case, *, calls_file: Path, submit: Callable[[str], None]) -> None:
+    """Wait for the workers, and in a warm case for their fast calls. `submit` takes the prefix of a burst's order IDs."""
+    time.sleep(WARMUP_S)
+    if not case.is_warm:
+        return
+    for burst in range(1, MAX_FAST_BURSTS + 1):
+        submit(f"{FAST_PREFIX}{burst}-")
+        list(_poll(calls_file, until=burst * case.orders))
+        shares = Counter(call.pid for call in read_calls(calls_file)).values()
+        if sum(share >= FAST_CALLS_PER_WORKER for share in shares) == case.workers:
+            calls_file.write_bytes(b"")
+            return
+    raise AssertionError(f"a worker made too few fast calls; the workers that made any made {list(shares)}")
 
 
 def _single_orders(pipeline: Pipeline, *, client: Client, orders: Sequence[bytes]) -> dict[str, float]:

@@ -6,6 +6,9 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
+FAST_PREFIX = "FAST-"
+"""The call for an order with this prefix returns at once."""
+
 
 class Call(NamedTuple):
     """A finished call. The times are Unix times."""
@@ -18,7 +21,7 @@ class Call(NamedTuple):
 
 def call_service(order_id: str) -> None:
     started = time.time()
-    time.sleep(float(os.environ["CALL_S"]))
+    time.sleep(0 if order_id.startswith(FAST_PREFIX) else float(os.environ["CALL_S"]))
     call = Call(order_id, os.getpid(), started, time.time())
     with Path(os.environ["CALLS_FILE"]).open("a", encoding="utf-8") as file:
         file.write(json.dumps(call) + "\n")

@@ -25,6 +25,8 @@ def updated_pages(results: SavedResults) -> dict[Path, str]:
     for workers in WORKERS:
         systems = results.cases[f"{workers}-workers"]
         bursts += [[workers, *_row(name, systems[name], "statements_per_order")] for name in LABELS]
+        warm = results.cases.get(f"{workers}-warm-workers", {})
+        bursts += [[f"{workers}, warm", *_row(name, rounds, "statements_per_order")] for name, rounds in warm.items()]
         on_pgmq = _median(systems["orderwright-pgmq"], "connections")
         on_rabbitmq = _median(systems["orderwright-rabbitmq"], "connections")
         reads = _median(systems["orderwright-pgmq"], "single_order_queue_reads")

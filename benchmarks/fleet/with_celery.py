@@ -37,4 +37,5 @@ if __name__ == "__main__":
     with app.producer_or_acquire() as producer:
         producer.connection.connect()
     print_ready()
-    submit_all(lambda number: task.delay(str(number)), int(sys.argv[1]), CLIENTS)
+    orders, prefix = sys.argv[1:]
+    submit_all(lambda number: task.delay(f"{prefix}{number}"), int(orders), CLIENTS)

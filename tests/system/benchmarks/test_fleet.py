@@ -29,8 +29,9 @@ def test_a_repeated_call_fails_the_benchmark() -> None:
 
 @pytest.mark.process
 @pytest.mark.night
-def test_the_benchmark_counts_the_calls_and_queue_reads_of_real_workers() -> None:
-    result = measure_orderwright(Case(workers=2, orders=4, call_s=0), rabbitmq=False)
+@pytest.mark.parametrize("is_warm", [False, True])
+def test_the_benchmark_counts_the_calls_and_queue_reads_of_real_workers(is_warm: bool) -> None:
+    result = measure_orderwright(Case(workers=2, orders=40, call_s=0, is_warm=is_warm), rabbitmq=False)
 
-    assert sum(result.shares) == 4
+    assert sum(result.shares) == 40
     assert 0 < result.figures["single_order_queue_reads"] < result.figures["single_order_statements"]
