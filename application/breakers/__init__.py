@@ -19,9 +19,9 @@ Invariants:
 - A breaker is one database row, which workers cache and update with optimistic locking. A call through a closed breaker
   needs no query.
 - A job that waits for a breaker (is *parked*) uses no attempt.
-- A new job never waits behind jobs that have failed. Probes take both the newest and the oldest jobs. To reach those in
-  between, a job that fails for the first time only passes its turn to the next. At most 100 jobs do so before the
-  breaker closes, which limits the cost of a real outage.
+- Until the breaker closes, jobs that have failed go last. Probes take both the newest and the oldest jobs. To reach
+  those in between, a job that fails for the first time only passes its turn to the next. At most 100 jobs do so before
+  the breaker closes, which limits the cost of a real outage.
 
 Reading order: `service_health` for the rule, `model`, `state_machine`, `local_state` for when a breaker opens, and
 `shared_breakers`.
