@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from orderwright.application.engine.order_runner import Call
+from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Job
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -48,7 +49,8 @@ class SimulatedCallPool:
 
     def submit(self, call: Call) -> None:
         delay = self._worker.rng.uniform(0.001, 0.05)
-        self._schedule(delay, lambda: self._call(call))
+        lease = self._lease()
+        self._schedule(delay, lambda: self._call(call, lease))
 
     def cancel(self) -> list[Call]:
         return []
@@ -76,14 +78,17 @@ class SimulatedCallPool:
         world.calls_made += 1
         world.scheduler.after(delay, f"{self._worker.name} call {world.calls_made}", "", action)
 
-    def _call(self, call: Call) -> None:
+    def _call(self, call: Call, lease: int | None) -> None:
         """Send the request, possibly even though the worker has since died or frozen."""
         worker, world = self._worker, self._worker.world
         if (not worker.alive or worker.incarnation != self._incarnation) and world.rng.random() < 0.5:
             return
         frozen = worker.frozen_until - world.scheduler.now
         if frozen > 0 and world.rng.random() < 0.5:
-            self._schedule(frozen, lambda: self._call(call))
+            self._schedule(frozen, lambda: self._call(call, lease))
+            return
+        if self._lease() not in {None, lease}:  # the production pool compares the leases, but gets this call only now
+            self._deliver(call.job, Unavailable("the lease was lost before the request was sent"))
             return
         try:
             world.as_process(worker, lambda: self._make(call))
