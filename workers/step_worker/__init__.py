@@ -5,9 +5,10 @@
 The database is the only queue, and a worker remembers no job that it has not claimed. It takes its next job like this:
 
 1. Each step and service has two queues. *Checkout* jobs go by their order's acceptance, and the *backlog* by due time.
-2. An order's first job and its direct successors are checkout jobs. A timer is not, and neither is a job that a person
-   or a webhook causes. After the allocation, a failure or a wait of ten seconds moves a job to the backlog. Before it,
-   only such a wait in an outage does, because the sequence of orders decides who gets scarce stock.
+2. A risk check, which is an order's first job, and its direct successors are checkout jobs. A timer, a poll, a revived
+   dead letter and any other job that a person or a webhook causes are not. After the allocation, a retry or a wait of
+   ten seconds moves a job to the backlog. Before it, only such a wait in an outage does, because the sequence of orders
+   decides who gets scarce stock.
 3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has room for:
    two per concurrent call. If a rate limit or a circuit breaker restricts the service, its grants decide instead.
 4. Checkout jobs go first. The backlog goes first in every tenth claim for its service, or in every second if it
@@ -16,7 +17,8 @@ The database is the only queue, and a worker remembers no job that it has not cl
 
 These rules are outside that model:
 
-- Half of a breaker's probes are the newest jobs, and retries go last until it closes: the oldest jobs may all fail.
+- Half of a breaker's probes are the newest jobs, because the oldest may all fail. For the same reason, retries go last
+  among the probes, and in the backlog until the breaker closes.
 - A suspected poison job runs alone, so that another crash interrupts no other job.
 - A full worker forwards wake-ups, because the broker delivers each to only one worker.
 - The backlog gets only a part of a batch, because a checkout needs several batches.

@@ -44,3 +44,15 @@ def test_the_earliest_new_customers_get_the_stock_after_an_outage():
     shop.world.failing.clear()
     run_until(shop, State.RECOVERING)
     assert sell(shop, 6, interval_s=0.1) == list(range(6))
+
+
+def test_the_first_customers_keep_their_place_if_their_failures_open_the_breaker():
+    shop = LowTrafficShop(outside.AuthorizePayment)
+    shop.world.failing = {"c"}
+    shop.receive("vase", 20)
+    for number in range(100):
+        shop.place_lines(f"c{number}", OrderLine(number=1, sku="vase", quantity=1, amount=1000))
+    run_until(shop, State.OPEN)
+    shop.world.failing.clear()
+    shop.run(minutes=2, tick_s=0.25)
+    assert {f"c{number}+1" for number in range(5)} <= set(shop.world.captures())
