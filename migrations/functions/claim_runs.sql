@@ -1,4 +1,5 @@
 -- Claims the due runs of these orders and steps. The attempt is counted at claim time.
+-- Only release 0.10.0 calls this function. Drop it in the migration that ends that release.
 --
 -- Looks up each order separately and avoids `state = 'ready'`, so that the planner cannot choose to scan all ready runs
 -- (see append_batch).

@@ -5,10 +5,10 @@
 The database is the only queue, and a worker remembers no job that it has not claimed. It takes its next job like this:
 
 1. Each step and service has two queues. *Checkout* jobs go by their order's acceptance, and the *backlog* by due time.
-2. A risk check, which is an order's first job, and its direct successors are checkout jobs. A timer, a poll, a revived
-   dead letter and any other job that a person or a webhook causes are not. After the allocation, a retry or a wait of
-   ten seconds moves a job to the backlog. Before it, only such a wait in an outage does, because the sequence of orders
-   decides who gets scarce stock.
+2. An order starts with a risk check. Every risk check and its direct successors are checkout jobs. A timer, a poll and
+   any other job that a person or a webhook causes are not. After the allocation, a retry or a wait of ten seconds moves
+   a job to the backlog. Before it, and for every custom step, only such a wait in an outage does, because the sequence
+   of orders decides who gets scarce stock.
 3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has room for:
    two per concurrent call. If a rate limit or a circuit breaker restricts the service, its grants decide instead.
 4. Checkout jobs go first. The backlog goes first in every tenth claim for its service, or in every second if it
@@ -22,8 +22,9 @@ These rules are outside that model:
 - A suspected poison job runs alone, so that another crash interrupts no other job.
 - A full worker forwards wake-ups, because the broker delivers each to only one worker.
 - The backlog gets only a part of a batch, because a checkout needs several batches.
-- A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call.
-  Otherwise a busy worker would queue and reload its orders at every step. One batch without an answer ends this.
+- A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call,
+  and a worker's own orders need not wait their turn. Otherwise a busy worker would queue and reload its orders at every
+  step. One batch without an answer ends this.
 
 States of a worker:
 

@@ -59,7 +59,7 @@ def test_worker_refreshes_breakers_before_claiming(shop: PostgresPipeline) -> No
     assert rows(shop, Step.RISK) == [("ready", 0, None)]
 
 
-def test_grants_claim_oldest_jobs_and_surplus_is_returned(
+def test_grants_go_to_the_oldest_jobs_and_surplus_is_returned(
     shop: PostgresPipeline,
 ) -> None:
     breakers = FakeBreakers("risk", grants=2)
