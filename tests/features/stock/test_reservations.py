@@ -47,8 +47,7 @@ def separate_worker(shop, steps=ALL_STEPS):
 def run(shop, worker, order_id):
     for _ in range(20):
         shop.clock.advance(timedelta(seconds=1))
-        shop.wake(worker, order_id)
-        step_once(worker)
+        shop.step_orders(worker, order_id)
 
 
 @pytest.mark.parametrize("others", [[], [{"id": "empty", "service": "manual"}]])
