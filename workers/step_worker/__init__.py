@@ -18,7 +18,7 @@ The database is the only queue, and a worker remembers no job that it has not cl
 These rules are outside that model:
 
 - Half of a breaker's probes are the newest jobs, because the oldest may all fail. For the same reason, retries go last
-  among the probes, and in the backlog until the breaker closes.
+  until it closes. If a probe succeeds, checkout jobs are exempt until ten seconds after the breaker opened.
 - Under grants, a checkout's capture takes turns with the backlog, because no customer waits for it.
 - A suspected poison job runs alone, so that another crash interrupts no other job.
 - A full worker forwards wake-ups, because the broker delivers each to only one worker.
