@@ -11,6 +11,7 @@ from tests.kit.shop.pipeline import drive, step_once
 CUSTOMERS = [f"o{number:02}" for number in reversed(range(20))]  # the IDs do not sort in the sequence of acceptance
 SERVED = 10
 CUPS_PER_ORDER = 3
+END_RETRY_DELAYS = "UPDATE step_runs SET due_at = least(due_at, now()) WHERE step = 'authorize' AND state = 'ready'"
 
 
 @pytest.fixture
@@ -41,6 +42,7 @@ def finish_sale(shop, gate, worker):
         drive(shop, lambda: gate.blocked or not authorizations(shop), worker)
         if not gate.blocked:
             break
+        shop.store.sql(END_RETRY_DELAYS)  # or the sale could end within a delay
         step_once(worker)
         gate.let_one_through()
     drive(shop, lambda: len(shop.stock("cup").backorders) == len(CUSTOMERS) - SERVED, worker)

@@ -154,12 +154,14 @@ def test_the_work_of_a_killed_process_is_taken_over_within_a_second(shop: Postgr
 
 def _take_over(shop: PostgresPipeline, process: "subprocess.Popen[str]", order_id: str) -> float:
     """Return the seconds from killing the order's worker until another worker completes the run."""
+    is_claimed = shop.store.faults.blocked["claim_next"] = threading.Event()  # the successor may still have a wake-up
     shop.place(order_id)
     expedite_runs(shop)
     spawn_worker(process)
     owner = "SELECT h.name FROM holders h JOIN step_runs r ON r.holder = h.id WHERE r.order_id = %s"
     await_that(lambda: bool(shop.store.sql(owner, order_id)), "a worker claims the order")
     [(name,)] = shop.store.sql(owner, order_id)
+    is_claimed.set()
     relay = Relay(shop.store, shop.send_wakeups, lambda _step: None)
     relay_thread = threading.Thread(target=relay.run)
     relay_thread.start()
