@@ -8,6 +8,7 @@ import psycopg
 import pytest
 
 from orderwright.infrastructure.postgres import migrate
+from orderwright.infrastructure.postgres.migration_files import newest_migration
 from tests.kit.servers.postgres import DATABASE_URL_ENV, PostgresServer
 from tools import migration
 from tools.migration import CannotReplace, Connection, functions_in, functions_of, migration_to
@@ -68,6 +69,7 @@ def test_generated_migration_contains_only_the_changed_functions(
     migrations = shutil.copytree(migration.MIGRATIONS, tmp_path / "migrations")
     monkeypatch.setattr(migration, "FUNCTIONS", directory)
     monkeypatch.setattr(migration, "MIGRATIONS", migrations)
+    monkeypatch.setattr(migration, "released", lambda: {"migration": newest_migration()})  # `database` has them all
     monkeypatch.setenv(DATABASE_URL_ENV, postgres_server.dsn)
     migration.main("other_locks")
     (generated,) = migrate.up(database, folder=migrations)
