@@ -5,4 +5,4 @@ from orderwright.application.shipping.pick_list import LineText, PickBundle, Pic
 
 def test_a_packing_slip_prints_the_lines_as_plain_tuples():
     lines = [PickItem(1, "cup", "Cup", 2), PickBundle(2, "set", "Set", 1, [1]), LineText(1, "cup", "Hello")]
-    assert str(lines) == "[(1, 'cup', 'Cup', 2), (2, 'set', 'Set', 1, [1]), (1, 'cup', 'Hello')]"
+    assert list(map(str, lines)) == ["(1, 'cup', 'Cup', 2)", "(2, 'set', 'Set', 1, [1])", "(1, 'cup', 'Hello')"]
