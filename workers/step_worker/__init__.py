@@ -25,7 +25,7 @@ These rules are outside that model:
 - The backlog gets only a part of a batch, because a checkout needs several batches.
 - A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call,
   and a worker's own orders need not wait their turn. Otherwise a busy worker would queue and reload its orders at every
-  step. One batch without an answer ends this.
+  step. This lasts for 20 batches, or until the worker has no calls.
 
 States of a worker:
 

@@ -23,6 +23,7 @@ from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison,
 from orderwright.domain.outside import Answer
 from orderwright.workers.step_worker.adaptive_limit import MAX_PAUSE_S, AdaptiveLimit
 
+FAST_BATCHES = 20  # an order is in about seven batches, and many of them have no answer of a given service
 IDLE_AFTER_S = 0.5
 """A thread is idle after this long without a call. Even a busy step's queue is briefly empty between two batches."""
 
@@ -94,7 +95,7 @@ class CallPool(ABC):
         self.busy: set[Caller] = set()
         self.wait_s = 0.0
         self.answers = 0  # since the worker's last batch
-        self.is_fast = False
+        self.fast_batches = 0  # the number of further batches for which the service counts as fast
         self._work = work
         self._queue: SimpleQueue[QueuedCall | None] = SimpleQueue()
         self._lock = threading.Lock()
@@ -130,9 +131,10 @@ class CallPool(ABC):
         """Return the approximate number of running and queued calls."""
         return len(self.busy) + self._queue.qsize()
 
-    def count_answers(self) -> None:
-        """Update `is_fast`: it begins with more answers than callers in one batch, and ends with a batch without any."""
-        self.is_fast = self.answers > (0 if self.is_fast else self.size)
+    def count_answers(self, *, is_worker_idle: bool) -> None:
+        """Count the service as fast for a while if it has answered more calls in one batch than it runs at once."""
+        remaining = 0 if is_worker_idle else max(0, self.fast_batches - 1)
+        self.fast_batches = FAST_BATCHES if self.answers > self.size else remaining
         self.answers = 0
 
     def callers(self) -> list[Caller]:
