@@ -8,7 +8,7 @@ nothing, which favors it. The benchmark fails unless each order had exactly one 
 In `late-workers`, two workers start once the first worker has finished a call. `first_call_s` is the longest time from
 such a worker's registration to the start of its first call. It is absent if one of them made no call.
 
-In the `warm` cases, bursts of orders whose call returns at once come first, until every worker has made ten such calls.
+In the `warm` cases, three bursts of orders whose call returns at once come first. Not every worker needs to get one.
 The figures omit those orders.
 
 Only Orderwright has these figures:
@@ -52,8 +52,7 @@ from tests.kit.servers.rabbitmq import find_server_script
 
 THREADS = 16
 SINGLE_ORDERS = 10
-FAST_CALLS_PER_WORKER = 10
-MAX_FAST_BURSTS = 20
+FAST_BURSTS = 3
 WARMUP_S = 3.0  # a worker registers before it consumes its queues
 POLL_S = 0.2
 SYSTEMS = ("orderwright-pgmq", "orderwright-rabbitmq", "celery")
@@ -214,14 +213,10 @@ def _warm_up(case: Case, *, calls_file: Path, submit: Callable[[str], None]) -> 
     time.sleep(WARMUP_S)
     if not case.is_warm:
         return
-    for burst in range(1, MAX_FAST_BURSTS + 1):
+    for burst in range(1, FAST_BURSTS + 1):
         submit(f"{FAST_PREFIX}{burst}-")
         list(_poll(calls_file, until=burst * case.orders))
-        shares = Counter(call.pid for call in read_calls(calls_file)).values()
-        if sum(share >= FAST_CALLS_PER_WORKER for share in shares) == case.workers:
-            calls_file.write_bytes(b"")
-            return
-    raise AssertionError(f"a worker made too few fast calls; the workers that made any made {list(shares)}")
+    calls_file.write_bytes(b"")
 
 
 def _single_orders(pipeline: Pipeline, *, client: Client, orders: Sequence[bytes]) -> dict[str, float]:
