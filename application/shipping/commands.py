@@ -35,6 +35,7 @@ from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
+from orderwright.domain.process.shipping.goods_checks import dismiss_needless_counts
 from orderwright.domain.process.shipping.parcel_notices import shipping_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
@@ -171,6 +172,8 @@ class ShipParcel(WarehouseReport):
         report = mark_shipped.report_shipment(
             view, number, context, by=context.actor, tracking=self.tracking, carrier=self.carrier, units=units
         )
+        if report and parcel.checks:
+            report += dismiss_needless_counts(after(view, report), number, context.stock_events_since, context.now)
         return with_count_check(view, number, report, context)
 
     def effect(self, change: Transition) -> Effect:

@@ -61,7 +61,7 @@ def is_large_loss(lost: int, recorded: int) -> bool:
     return lost > LARGE_LOSS and 2 * lost > recorded
 
 
-def has_doubtful_write_off(events: Iterable[StockEvent], since: datetime) -> bool:
+def has_doubtful_write_off(events: Iterable[object], since: datetime) -> bool:
     """Return whether a write-off since then may have missed packed units. A later count that includes them settles it."""
     write_offs = []
     for event in events:

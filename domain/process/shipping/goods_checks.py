@@ -25,7 +25,7 @@ ships the parcel; `corrections.py` has the packer's instructions. Four rules com
    (`awaits_packer`), unless the whole order was cancelled and the stock is not in doubt.
 3. A `delay` is an item only while the order waits for the units.
 4. An answered `shortage` or `removal` can become a `count`. `check_requests.open_requests` decides that, and when a
-   check ends.
+   check ends. The report that answers a `removal` dismisses that `count` if nothing was written off.
 
 For example, a customer cancels one of two cups while parcel 1 is being picked, which stores a `removal` of one cup. If
 the packer confirms that the cup is not in the box, the check ends. If the parcel leaves without that answer, an item
@@ -34,7 +34,7 @@ asks staff to report what it contained.
 The needs-attention list calls `open_checks`, `is_relevant` and `explain`, in that order.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
@@ -53,6 +53,8 @@ from orderwright.domain.process.core.check_requests import (
     questioned_units,
     total_units,
 )
+from orderwright.domain.process.core.context import Changes, on_process
+from orderwright.domain.process.core.events import AttentionDismissed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.printouts import discard_steps, is_on_paper
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
@@ -489,6 +491,24 @@ def missed_by_counts(view: OrderView, number: int, bookings: Sequence[tuple[str,
         if has_doubtful_write_off([booking for name, _, booking in bookings if name == stream], at):
             missed.append(units)
     return missed
+
+
+def dismiss_needless_counts(
+    view: OrderView, number: int, stock_events_since: Callable[[str, datetime], Sequence[object]], now: datetime
+) -> Changes:
+    """Dismiss the `count` checks of answered removals whose SKUs nobody has written off since the removal.
+
+    For example, a customer cancels one of three cups, and staff report that two left. A count can have missed the third
+    only if cups were written off meanwhile. The order's events do not show that, so the result must be stored.
+    """
+    parcel = view.fulfillments[number]
+    dismissals = []
+    for ordinal, request in open_requests(view, number):
+        if request.cause == "count" and parcel.checks[ordinal - 1].cause == "removal":
+            streams = {stock_stream(parcel.warehouse(), units.sku) for units in request.units}
+            if not any(has_doubtful_write_off(stock_events_since(name, request.at), request.at) for name in streams):
+                dismissals.append(AttentionDismissed(item=check_key(number, ordinal), by="stock", note="", at=now))
+    return on_process(view, *dismissals) if dismissals else ()
 
 
 def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]:

@@ -232,7 +232,7 @@ def test_a_whole_bundle_can_be_reported_after_another_one_was_swapped_for_a_comp
     shop.order(sets(2))
     edit(shop, swap=[c.Swap(line=1, sku="pot", quantity=1, amount=3000)])
     shop.do(c.ShipParcel("o1", parcel=1, lines={1: 1, 4: 1}))
-    assert (shop.items(), shop.amounts("captures")) == (["check-1-1"], [8000 + SHIPPING])
+    assert (shop.items(), shop.amounts("captures")) == ([], [8000 + SHIPPING])
 
 
 def test_a_unit_that_leaves_after_it_became_part_of_a_removed_bundle_can_be_reported(shop):

@@ -156,12 +156,12 @@ def test_a_corrected_delivery_corrects_the_outcome_of_the_closed_order(shop):
     assert (summary(shop).outcome, summary(shop).units_delivered, shop.items()) == ("undelivered", 0, ["parcel-1"])
 
 
-@pytest.mark.parametrize(
-    "removal", [c.CancelOrder("o1", lines={2: 1}), c.AdjustStock("north", "pot", -1, reason="count")]
-)
-def test_units_that_may_have_been_packed_but_did_not_leave_need_a_stock_check(shop, removal):
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_written_off_units_that_may_have_been_packed_but_did_not_leave_need_a_stock_check(shop, is_cancelled):
     shop.submit()
-    shop.do(removal)
+    if is_cancelled:
+        shop.do(c.CancelOrder("o1", lines={2: 1}))
+    shop.do(c.AdjustStock("north", "pot", -1, reason="count"))
     shop.do(c.ShipParcel("o1", parcel=1, tracking="T1", lines={1: 3}))
     assert [item.kind for item in order_items(shop.view("o1"))] == ["stock_check"]
 

@@ -125,3 +125,54 @@ def test_a_restored_unit_that_is_still_in_the_box_need_not_be_added(shop):
     shop.fill(cup=1)
     assert shop.parcels("o2") == [("north", {1: 3, 2: 1})]
     assert questioned_units(shop.view("o2"), 1, "addition") == ()
+
+
+@pytest.mark.parametrize("history", ["picked", "packed", "shipped without lines", "earlier write-off", "other SKU"])
+def test_a_report_of_the_exact_contents_leaves_no_stock_check_if_no_count_can_have_missed_a_unit(shop, history):
+    if history == "packed":
+        shop.do(PACK)
+    if history == "earlier write-off":
+        shop.do(c.CountStock("north", "cup", 5, packed_included=True))
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    if history == "other SKU":
+        shop.do(c.AdjustStock("north", "jug", -1, reason="broken"))
+    if history == "shipped without lines":
+        shop.do(c.ShipParcel("o1"))
+        assert shop.items() == ["check-1-1"]
+    report = c.ShipParcel("o1", lines={1: 2, 2: 1})
+    assert [shop.do(report).status for _ in range(2)] == ["applied", "no_change"]
+    assert shop.items() == []
+
+
+def test_a_report_of_the_exact_contents_after_a_swap_leaves_no_stock_check(shop):
+    swap(shop, 2, "jug")
+    shop.do(c.ShipParcel("o1", lines={1: 3, 3: 1}))
+    assert shop.items() == []
+
+
+@pytest.mark.parametrize("is_packed", [False, True])
+def test_a_report_of_the_exact_contents_asks_only_about_the_removed_sku_that_was_written_off(shop, is_packed):
+    if is_packed:
+        shop.do(PACK)
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    shop.do(c.AdjustStock("north", "pot", -1, reason="not on the shelf"))
+    shop.do(c.ShipParcel("o1", lines={1: 2}))
+    assert [(item.kind, item.key) for item in order_items(shop.view("o1"))] == [("stock_check", "check-1-2")]
+
+
+@pytest.mark.parametrize(("is_written_off", "kinds"), [(False, []), (True, ["stock_check"])])
+def test_a_cancelled_order_that_ships_has_a_stock_check_only_after_a_write_off(shop, is_written_off, kinds):
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.do(c.CancelOrder("o1"))
+    if is_written_off:
+        shop.do(c.CountStock("north", "cup", 5))
+    shop.do(c.ShipParcel("o1", parcel=1, lines={2: 1}))
+    assert [item.kind for item in order_items(shop.view("o1")) if item.key.startswith("check-")] == kinds
+
+
+def test_a_report_of_the_exact_contents_keeps_the_check_of_a_changed_text(shop):
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.do(c.ChangeTexts("o1", lines={1: "For Ada"}))
+    shop.do(c.ShipParcel("o1", lines={1: 2, 2: 1}))
+    assert [(item.kind, item.key) for item in order_items(shop.view("o1"))] == [("parcel_check", "check-1-2")]
