@@ -20,13 +20,14 @@ from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.attention.hold_descriptions import hold_names
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.shipping.goods_checks import missed_by_counts, removal_times
 from orderwright.domain.process.shipping.parcel_notices import packing_notice, printing_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shops.changes import can_still_ship, goods_to_ship
 from orderwright.domain.redaction import redact_repr
-from orderwright.domain.text import Text
+from orderwright.domain.text import Text, join
 from orderwright.domain.values import Address, by_line
 
 
@@ -166,7 +167,8 @@ class HoldOrder(OrderCommand):
                 Text(
                     "the order already has this hold, with ",
                     deadline,
-                    f"; to change that, place a hold with a new name and then release the hold {repeated.name}",
+                    "; to change that, place a hold with a new name and then release the hold ",
+                    hold_names([repeated]),
                 ),
                 field="until",
             )
@@ -183,11 +185,13 @@ class HoldOrder(OrderCommand):
 
     def notice(self, after: OrderView) -> str:
         holds = after.order.holds
-        notices = [f"the order has {len(holds)} holds: {', '.join(holds)}"] if len(holds) > 1 else []
+        notices: list[str] = []
+        if len(holds) > 1:
+            notices.append(Text(f"the order has {len(holds)} holds: ", hold_names(holds.values())))
         notices += [
             printing_notice(parcel, n) for n, parcel in after.unshipped_parcels().items() if is_on_paper(parcel)
         ]
-        return "; ".join(notices)
+        return join("; ", notices)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         hold = earlier.after.order.all_holds[-1]
@@ -244,9 +248,8 @@ class ReleaseOrder(OrderCommand):
         return money_effects.of_release(change)
 
     def notice(self, after: OrderView) -> str:
-        holds = () if after.order.closed else after.order.holds
-        if holds:
-            return f"the order is still on hold: {', '.join(holds)}"
+        if after.order.holds and not after.order.closed:
+            return Text("the order is still on hold: ", hold_names(after.order.holds.values()))
         differs_from_shop = after.process.shop.unresolved() and can_still_ship(after) and not after.order.editing
         return Text("the order ships ", goods_to_ship(after)) if differs_from_shop else ""
 

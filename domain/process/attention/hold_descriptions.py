@@ -29,7 +29,7 @@ from orderwright.domain.process.returns import compensation_advice, found_parcel
 from orderwright.domain.process.shipping.duties import parcel_held_for_duties
 from orderwright.domain.process.shops.changes import conflict_hold_label, goods_to_ship
 from orderwright.domain.stored_text import stored_text
-from orderwright.domain.text import Text, join, product
+from orderwright.domain.text import Text, Wording, join, product
 
 
 def hold_label(hold: Hold) -> str:
@@ -41,7 +41,15 @@ def hold_label(hold: Hold) -> str:
     if parcel_held_for_duties(hold):
         return "duties paid"
     reason = hold.reason.replace("_", " ").lower()
-    return reason if _is_identified_by_reason(hold) else f"{hold.name}: {reason}"
+    if _is_identified_by_reason(hold):
+        return reason
+    label = f"{hold.name}: {reason}"
+    return label if hold.is_named else Text(Wording(label, _name_in_words(hold)))
+
+
+def hold_names(holds: Iterable[Hold]) -> str:
+    """List the names that release the holds. The dashboard shows them in words."""
+    return join(", ", (Text(Wording(hold.name, _name_in_words(hold))) for hold in holds))
 
 
 def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
@@ -190,6 +198,11 @@ def _is_small_refund(view: OrderView, amount: int) -> bool:
     prices = [lines[units.line].amount // lines[units.line].quantity for units in unshipped]
     is_partial = gateway_account(view).held > 0 and not view.payment.disputes
     return is_partial and amount < min(filter(None, prices), default=0)
+
+
+def _name_in_words(hold: Hold) -> str:
+    """Write a generated name such as `INCORRECT_ADDRESS-2` as "incorrect address 2"."""
+    return hold.name if hold.is_named else hold.name.replace("_", " ").replace("-", " ").lower()
 
 
 def _is_identified_by_reason(hold: Hold) -> bool:

@@ -1,7 +1,8 @@
 """The dashboard's labels for statuses, events, form fields and navigation links, and the colors of its badges."""
 
 import re
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
 
 from orderwright.application.orders.order_status import has_undelivered
 from orderwright.application.projections.order_summary import OrderSummary
@@ -15,7 +16,7 @@ from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.domain.text import Text, parts_of
+from orderwright.domain.text import Text, join, parts_of
 from orderwright.domain.values import NO_ADDRESS
 
 __all__ = [
@@ -259,9 +260,11 @@ def payment_badge(order: OrderSummary, view: OrderView | None = None) -> tuple[s
 
 def delivery_badge(order: OrderSummary, service: str = "") -> tuple[str, str]:
     """Return the label and color for the least advanced goods. Steps before the warehouse's work count as processing."""
-    if order.outcome and any(parcel["state"] == "handed_over" for parcel in order.parcel_details):
-        return _DELIVERY_BADGES["handed_over"]  # cancelled goods that staff accepted as shipped
-    if order.stage in {"delivered", "closed"}:
+    is_shipped = order.fulfillment in {"fulfilled", "delivered"}  # a hold or a cancellation cannot stop these goods
+    is_in_transit = any(parcel["state"] == "handed_over" for parcel in order.parcel_details)
+    if is_in_transit and (is_shipped or order.outcome):  # staff can accept a closed order's cancelled goods as shipped
+        return _DELIVERY_BADGES["handed_over"]
+    if order.stage in {"delivered", "closed"} or (is_shipped and not order.outcome):
         if has_undelivered(order.parcel_details):
             return "partly delivered" if order.units_delivered else "not delivered", "warning"
         is_pickup = order.country == NO_ADDRESS.country and order.parcels > 0  # a download has no parcel
@@ -297,8 +300,13 @@ def kind_label(kind: Kind) -> str:
     return _KINDS.get(kind, kind.label)
 
 
-def problem_tag(problem: Problem) -> str:
-    """Return the short form of a problem for the order list."""
+def problem_tags(problems: Iterable[Problem]) -> str:
+    """Return the short forms of an order's problems for the order list. Equal ones appear once, with their number."""
+    tags = Counter(map(_problem_tag, problems))
+    return join(", ", (tag if count == 1 else Text(tag, f" ({count} problems)") for tag, count in tags.items()))
+
+
+def _problem_tag(problem: Problem) -> str:
     if problem.step:
         return f"could not {in_words(describe_key(problem.step, problem.part, problem.ordinal, problem.name))}"
     if problem.kind == Kind.HOLD and problem.name:
