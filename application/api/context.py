@@ -26,6 +26,8 @@ if TYPE_CHECKING:  # a client imports only the services that it uses
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.shipping.pick_list import PickListQuery
     from orderwright.application.stock.promises import PromiseQuery
+    from orderwright.domain.process import OrderView
+    from orderwright.domain.process.core.attention_item import Item
     from orderwright.domain.process.core.processing_settings import ReturnWindow
 
 
@@ -73,6 +75,7 @@ class Backend:
     labels: Callable[[], LabelDocuments]
     print_batches: Callable[[], PrintBatchBuilder]
     pick_list: Callable[[], PickListQuery]
+    attention_items: Callable[[OrderView], Sequence[Item]]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
     can_log_data_access: Callable[[], bool]

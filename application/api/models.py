@@ -151,6 +151,25 @@ class OrderBalance(PublicModel):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AttentionItem(PublicModel):
+    """A problem of an order that needs attention."""
+
+    item: str
+    """The key that identifies the problem within the order."""
+    kind: str
+    """A kind of the needs-attention list, such as `money_owed` or `hold`. Later releases may add kinds."""
+    amount: int | None
+    """The money concerned, in minor units of `currency`. For `money_owed`, it is all that is still open."""
+    currency: str | None
+    problem: str
+    """What has happened, in words for people."""
+    action: str
+    """What to do, in words for people."""
+    operations: tuple[str, ...]
+    """The advised operations that take the key: `settle_money_owed`, `decide_refund` or `dismiss_item`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Order(PublicModel):
     """The state of an order. Amounts are in minor units of `currency`."""
 

@@ -4,6 +4,7 @@ The HTTP server, the OpenAPI document and the Python client all use this list.
 """
 
 from orderwright.application.api import (
+    attention,
     bundles,
     custom_steps,
     dead_letters,
@@ -33,6 +34,7 @@ _TABLE = (
     ("Stock", stock.COUNT_AND_INCOMING_COMMANDS),
     ("Stock", stock.INCOMING_QUERIES),
     ("Orders", orders.CONTACT_OPERATIONS),
+    ("Orders", attention.QUERIES),
 )
 
 OPERATIONS = {operation.name: operation for _, operations in _TABLE for operation in operations}

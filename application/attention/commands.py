@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from orderwright.application.attention.sources import SOURCES
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.validation import required_note
+from orderwright.application.commands.validation import positive, required_note
 from orderwright.application.payments.corrections import open_excess
 from orderwright.application.projections.dismissals import with_current_dismissals
 from orderwright.domain.errors import CommandRefused
@@ -15,10 +16,12 @@ from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, Ord
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
-from orderwright.domain.process.core.context import Changes, on_payment
+from orderwright.domain.process.core.context import Changes, on_payment, on_process
 from orderwright.domain.process.payments.awaited_payment import invoice_question_key
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.redaction import redact_repr
+from orderwright.domain.text import Text, join
+from orderwright.domain.values import Money
 
 
 @redact_repr("note")
@@ -71,10 +74,14 @@ class DismissItem(OrderCommand):
 class SettleMoneyOwed(OrderCommand):
     """Record that the shop repaid the customer outside Orderwright. This command moves no money.
 
+    The item's key changes with the amount owed, so an outdated or repeated request is refused with the open amount.
+
     Args:
         order_id: The shop's order ID.
-        item: The item's key in the needs-attention list, such as `refund-1`.
+        item: The key from the order's needs-attention items or from the webhook `payment.owed`, such as `outside-2500`.
         note: How it was paid (required), stored in the order's history.
+        amount: What the shop has paid, in minor units. Defaults to all that is owed. The rest stays owed.
+        keep_rest: The shop keeps the rest for good, for example as a fee. This needs an `amount`, which can be 0.
     """
 
     operation = "settle"
@@ -82,45 +89,99 @@ class SettleMoneyOwed(OrderCommand):
 
     item: str
     note: str
+    amount: int | None = None
+    keep_rest: bool = False
 
     def validate(self) -> dict[str, object]:
+        if self.keep_rest and self.amount is None:
+            raise CommandRefused("is required to keep the rest; it is 0 if nothing was repaid", field="amount")
+        keeps_all = self.keep_rest and type(self.amount) is int and self.amount == 0
+        if self.amount is not None and not keeps_all:
+            positive(self.amount, "amount")
         return {"note": required_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         item = self._owed(view)
+        paid, rest = self._divide(item)
+        if rest.amount:
+            self._require_divisible(item, view, context)
         note = context.encrypt(view, self.note)
         if isinstance(item.debt, int):  # the number of a failed refund
-            paid = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
-            return on_payment(view, paid)
-        if item.debt is None or item.amount is None:
-            raise TypeError(f"{item.key} is listed as money owed without a source or an amount")
+            settle = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
+            return on_payment(view, settle)
+        if item.debt is None:
+            raise TypeError(f"{item.key} is listed as money owed without a source")
         # The advice also has staff settle a debt that a shop or the provider has paid, or that was never due.
         is_repaid = item.debt == "outside" and payer.repayments(view).is_by_staff
-        event = MoneyOwedSettled(
-            debt=item.debt, amount=item.amount, by=context.actor, note=note, at=context.now, notify=is_repaid
-        )
-        return ((process_stream(view.order_id), (event,)),)
+        settled = partial(MoneyOwedSettled, debt=item.debt, by=context.actor, at=context.now)
+        events = []
+        if paid.amount:
+            events.append(settled(amount=paid, note=note, notify=is_repaid, is_partial=rest.amount > 0))
+        if rest.amount and self.keep_rest:
+            events.append(settled(amount=rest, note="" if events else note, is_kept=True))
+        return on_process(view, *events)
 
     def effect(self, change: Transition) -> Effect:
-        return Effect(settled=self._owed(change.before).amount)
+        paid, rest = self._divide(self._owed(change.before))
+        if self.keep_rest and rest.amount:
+            return Effect(settled=paid if paid.amount else None, kept=rest)
+        return Effect(settled=paid)
 
     def input_warnings(self, change: Transition, _context: CommandContext) -> list[str]:
-        if not self._owed(change.before).is_refund_in_progress:
-            return []
-        return ["settling stops the refund through the shop, unless the shop has already received the request"]
+        item = self._owed(change.before)
+        _, rest = self._divide(item)
+        if rest.amount and not self.keep_rest:
+            return [Text(rest, " stays owed")]
+        if item.is_refund_in_progress:
+            return ["settling stops the refund through the shop, unless the shop has already received the request"]
+        return []
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        before = {item.key for item in money_owed(earlier.before)}
+        before = {item.key: item for item in money_owed(earlier.before)}
         after = {item.key for item in money_owed(earlier.after)}
-        return self.item in before - after
+        if self.item not in before.keys() - after:
+            return False
+        events = earlier.find(MoneyOwedSettled)
+        if not any(event.is_partial or event.is_kept for event in events):
+            owed = before[self.item].amount
+            return owed is not None and self.amount in {None, owed.amount}
+        paid = sum(event.amount.amount for event in events if not event.is_kept)
+        return (self.amount, self.keep_rest) == (paid, events[-1].is_kept)
 
     def _owed(self, view: OrderView) -> Item:
         return _find(money_owed(view), self.item, "amount owed with the key")
+
+    def _divide(self, item: Item) -> tuple[Money, Money]:
+        """Return what the shop has paid of the item, and the rest."""
+        if item.amount is None:
+            raise TypeError(f"{item.key} is listed as money owed without an amount")
+        paid = item.amount if self.amount is None else Money(amount=self.amount, currency=item.amount.currency)
+        if paid.amount > item.amount.amount:
+            raise CommandRefused(Text("only ", item.amount, " is owed"), field="amount")
+        return paid, item.amount - paid
+
+    def _require_divisible(self, item: Item, view: OrderView, context: CommandContext) -> None:
+        if reason := why_indivisible(item, view):
+            raise CommandRefused(reason, field="amount")
+        if self.keep_rest and item.debt == "outside" and open_excess(view, context.history):
+            raise CommandRefused(
+                'the amount includes an overpayment; first repay that, or choose "Keep the excess" on the order',
+                field="keep_rest",
+            )
+
+
+def why_indivisible(item: Item, view: OrderView) -> str:
+    """Return why staff can settle only the whole amount of the item, or an empty string."""
+    if isinstance(item.debt, int):
+        return "a failed refund can only be settled in full; to pay less, withdraw it and approve a smaller refund"
+    if item.debt == "outside" and payer.repayments(view).is_reported:
+        return "an order of a connected shop can only be settled in full; refund a part of it in the shop"
+    return ""
 
 
 def _find(items: Sequence[Item], key: str, noun: str) -> Item:
     for item in items:
         if item.key == key:
             return item
-    current = ", ".join(f"{item.key} ({item.tag})" for item in items) or "none"
-    raise CommandRefused(f"the order has no {noun} {key!r}; valid keys: {current}", field="item")
+    current = join(", ", [Text(f"{item.key} (", item.tag, ")") for item in items]) or "none"
+    raise CommandRefused(Text(f"the order has no {noun} {key!r}; valid keys: ", current), field="item")

@@ -183,7 +183,7 @@ class Effect(_Summary):
     reversed: Money | None = None
     """A recorded payment that no longer counts as received."""
     kept: Money | None = None
-    """An excess that the shop keeps instead of repaying it."""
+    """An excess, or the rest of a debt, that the shop keeps instead of repaying it."""
 
     def __repr__(self) -> str:
         return _repr_without_defaults(self)
@@ -207,7 +207,7 @@ class Effect(_Summary):
             ("approve a manual refund of ", self.owed, ""),
             ("charge ", self.surcharge, " to the new payment"),
             ("reverse a payment of ", self.reversed, ""),
-            ("keep an excess of ", self.kept, ""),
+            ("keep ", self.kept, ""),
             ("leave ", self.still_to_pay, " to pay"),
         ]
         parts = [f"{units.quantity} {times} {units.sku}" for units in self.units[:SUMMARY_LINES]]

@@ -10,11 +10,11 @@ import typer
 
 from orderwright.domain.process.core.attention_item import ActionName, Condition, Item, Kind
 from orderwright.domain.text import Text, join, values_of
-from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
+from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import cell, in_time_zone
-from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
 
 if TYPE_CHECKING:
     from orderwright.application.attention.source import AttentionItem
@@ -71,11 +71,33 @@ def dismiss(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> in
 
 
 @command(app, "settle", options=WRITE_OPTIONS)
-def settle(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> int:
+def settle(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    item: ItemKey,
+    reason: Reason,
+    amount: Annotated[
+        str | None,
+        typer.Option(help="what you paid, as a decimal (4.90) or in minor currency units (490); by default, all of it"),
+    ] = None,
+    keep_rest: Annotated[
+        bool, typer.Option("--keep-rest", help="the shop keeps what `--amount` leaves, which otherwise stays owed")
+    ] = False,
+) -> int:
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
     from orderwright.application.attention.commands import SettleMoneyOwed
 
-    return execute(cli, SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason")))
+    encoded = parse_id(order_id, "ORDER")
+    note = parse_note(reason, "--reason")
+    with cli.runtime() as runtime:
+        paid = None
+        if amount is not None:
+            currency = runtime.handler(dry_run=cli.dry_run).currency(encoded)
+            paid = parse_amount(cli, amount, currency)
+        request = SettleMoneyOwed(order_id, item=item, note=note, amount=paid, keep_rest=keep_rest)
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)
 
 
 def item_row(item: "Item | AttentionItem") -> dict[str, Any]:

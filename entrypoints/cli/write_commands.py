@@ -79,7 +79,7 @@ SENTENCES = {
     "return-reject": "{return} {was} rejected",
     "return-settle": "{return} {was} settled",
     "reverse-payment": "the payment {was} reversed",
-    "settle": "the money owed {was} recorded as paid",
+    "settle": "the decision on the money owed {was} recorded",
     "shipped": "the shipment of {parcel} {was} recorded",
     "short": "a shortage in {parcel} {was} recorded",
     "skip_step": "the step {was} skipped",

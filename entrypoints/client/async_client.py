@@ -79,6 +79,7 @@ class AsyncClient:
     get_order = _derive(Client.get_order)
     list_orders = _derive(Client.list_orders)
     list_emails = _derive(Client.list_emails)
+    list_attention_items = _derive(Client.list_attention_items)
     list_returns = _derive(Client.list_returns)
     get_stock = _derive(Client.get_stock)
     list_incoming_stock = _derive(Client.list_incoming_stock)

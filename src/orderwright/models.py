@@ -2,6 +2,7 @@
 
 import typing as _typing
 
+from orderwright.application.api.models import AttentionItem as AttentionItem
 from orderwright.application.api.models import ComponentLine as ComponentLine
 from orderwright.application.api.models import DeadLetter as DeadLetter
 from orderwright.application.api.models import Document as Document

@@ -27,6 +27,9 @@ from orderwright.infrastructure.postgres.projections.builtin_projections import 
 NOT_WRITTEN_YET: list[str] = []
 """The additions that this checkout reads but never writes, such as "HoldPlaced.ticket", "ParcelWeighed" or a step."""
 
+WRITTEN_ON_REQUEST = ["MoneyOwedSettled.is_partial", "MoneyOwedSettled.is_kept"]
+"""The optional fields that only a new argument sets. A test must show what the last release makes of such an event."""
+
 RECORD = Path(__file__).with_name("released_formats.json")
 END_OLDER_PROCESSES = "SELECT end_older_processes();"
 
@@ -53,7 +56,7 @@ def unsafe_changes(before, after, sql):
     if END_OLDER_PROCESSES in sql.splitlines():
         return []
     old, new = _lines(before), _lines(after)
-    added = sorted(new - old)
+    added = sorted(line for line in new - old if not _is_listed(line, WRITTEN_ON_REQUEST))
     unwritten = [line for line in added if _is_listed(line, after["not_written_yet"])]
     problems = [f"removed {line}" for line in sorted(old - new)]
     problems += [f"added {line}" for line in added if line not in unwritten]

@@ -68,6 +68,12 @@ class OrderPayload(_LastFields, frozen=True):
     order_id: str
 
 
+class ActorPayload(OrderPayload, frozen=True, kw_only=True):
+    """The base of the payloads of `order.*` and `payment.*`. `MessageBuilder` sets `actor`."""
+
+    actor: str = ""
+
+
 def payload_lines(units: Sequence[Units], view: OrderView) -> list[Line]:
     lines, result = view.order.placed.lines_by_number() if view.order.placed else {}, []
     for unit in as_ordered(view.order.placed.bundles if view.order.placed else (), units):

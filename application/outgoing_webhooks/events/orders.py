@@ -3,7 +3,7 @@
 from datetime import date
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
+from orderwright.application.outgoing_webhooks.events.base import ActorPayload, EventType, Line, payload_lines
 from orderwright.application.queries.open_enum import OpenEnum
 from orderwright.domain import order
 from orderwright.domain.id_encoding import decode_id
@@ -12,7 +12,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.values import Units
 
 
-class AcceptedOrder(OrderPayload, frozen=True):
+class AcceptedOrder(ActorPayload, frozen=True):
     """`total` is in minor units."""
 
     total: int
@@ -20,7 +20,7 @@ class AcceptedOrder(OrderPayload, frozen=True):
     lines: list[Line]
 
 
-class OrderHold(OrderPayload, frozen=True):
+class OrderHold(ActorPayload, frozen=True):
     """`reason` is a `HoldReason` value, and `name` is the name with which to release the hold.
 
     `rule_reason` is the hold rule's text, if the rule placed the hold. `holds` and `hold_names` list the reasons and
@@ -34,14 +34,14 @@ class OrderHold(OrderPayload, frozen=True):
     hold_names: list[str]
 
 
-class BackorderedOrder(OrderPayload, frozen=True):
+class BackorderedOrder(ActorPayload, frozen=True):
     """`lines` has all units that the order waits for. `expected_on` is the day on which all are expected in stock."""
 
     lines: list[Line]
     expected_on: date | None = None
 
 
-class Cancellation(OrderPayload, frozen=True):
+class Cancellation(ActorPayload, frozen=True):
     """`reason` is a `CancelReason` value. `partial` is true if the order still has units that are not cancelled."""
 
     reason: str
@@ -49,7 +49,7 @@ class Cancellation(OrderPayload, frozen=True):
     partial: bool
 
 
-class EditedOrder(OrderPayload, frozen=True):
+class EditedOrder(ActorPayload, frozen=True):
     """`edit` counts from 1 within the order. A swap removes units and adds a line with the same `line_id`.
 
     `total` is the order's new total in minor units. Like the first total, it includes units that were cancelled.
@@ -62,14 +62,14 @@ class EditedOrder(OrderPayload, frozen=True):
     currency: str
 
 
-class RefusedEdit(OrderPayload, frozen=True):
+class RefusedEdit(ActorPayload, frozen=True):
     """`reason` is `too_late`, `payment_failed`, `payment_changed` or `out_of_stock`."""
 
     edit: int
     reason: str
 
 
-class ClosedOrder(OrderPayload, frozen=True):
+class ClosedOrder(ActorPayload, frozen=True):
     """The final outcome of an order."""
 
     outcome: OpenEnum[Outcome]

@@ -1,16 +1,18 @@
-"""The outgoing webhook events about captures and refunds. The package docstring states the rules for payloads."""
+"""The outgoing webhook events about payments and money owed. The package docstring states the rules for payloads."""
 
-from typing import Any
+from typing import Any, get_args
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.outgoing_webhooks.events.base import EventType, OrderPayload
+from orderwright.application.outgoing_webhooks.events.base import ActorPayload, EventType
 from orderwright.domain import payment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.payment.surcharge import capture_id, edit_of
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import OrderStreamEvent, OrderView
+from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.payments.money_owed import money_owed, needs_review
 
 
-class PaymentChange(OrderPayload, frozen=True):
+class PaymentChange(ActorPayload, frozen=True):
     """`amount` is in minor units. `reference` is the payment provider's ID, which several events can share.
 
     `edit` is set if the event concerns the second payment of that order edit.
@@ -23,6 +25,32 @@ class PaymentChange(OrderPayload, frozen=True):
     edit: int | None
 
 
+class MoneyOwed(ActorPayload, frozen=True):
+    """`amount` is all that is still open, in minor units, and `item` is the key for `settle-money-owed`.
+
+    If nothing is owed any longer, they are 0 and null. **With `needs_review`, repay nothing automatically**: the amount
+    may be too high, or somebody else may be repaying it. The order's needs-attention item tells staff what to do.
+    """
+
+    amount: int
+    currency: str
+    item: str | None
+    needs_review: bool
+
+
+def money_owed_payload(view: OrderView) -> MoneyOwed:
+    order_id = decode_id(view.order_id)
+    for item in money_owed(view) if outside_account(view).owed_to_customer else ():
+        if item.debt == "outside" and item.amount:
+            return MoneyOwed(order_id, item.amount.amount, item.amount.currency, item.key, needs_review(view))
+    return MoneyOwed(order_id, 0, view.placed.total.currency, item=None, needs_review=False)
+
+
+def _owed(_envelope: Envelope[Any], view: OrderView) -> MoneyOwed:
+    """`MessageBuilder` selects the events that change the payload, and passes a view of all the order's streams."""
+    return money_owed_payload(view)
+
+
 def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     event, money = envelope.event, envelope.event.amount
     if not money.amount:
@@ -33,6 +61,13 @@ def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
 
 
+OWED = EventType(
+    "payment.owed",
+    "What the shop must repay outside the gateway has changed, "
+    "as after a cancellation, refund, return, edit, withdrawal or recorded repayment.",
+    get_args(OrderStreamEvent),
+    _owed,
+)
 EVENT_TYPES = (
     EventType(
         "payment.captured",
@@ -53,4 +88,5 @@ EVENT_TYPES = (
         (payment.RefundBounced, payment.ExternalRefundFailed),
         _payment,
     ),
+    OWED,
 )

@@ -17,6 +17,7 @@
 | Staff approve a refund | `refunds_payable` +, `reductions` + | For the outside part: `reductions` +, `price` - |
 | Staff withdraw that refund | The reverse | The reverse |
 | A refund is paid, or a debt is settled | `returned` +, `refunds_payable` - | `returned` + |
+| The shop keeps the rest of a debt | The same, but `Balance` omits it | `net_received` - |
 | A refund at the provider, or a lost dispute | `returned` +, `unmatched_returned` + | |
 | A connected shop refunds what was not owed | | `returned` +, `unmatched_returned` + |
 | It does so for an order that is paid later | | `price` -; `returned` + what that leaves overpaid |
@@ -29,7 +30,7 @@ Amounts are in minor units. Orderwright moves only the gateway's money; staff or
              excess           = held + reductions - value, but at most `held`
              due              = the part of `value` that is still to be captured; `excess` leaves it out
     outside  held             = received - returned - owed_to_customer + transferred
-             net_received     = received + transferred - returned, less any excess that staff have kept
+             net_received     = received + transferred - returned, less what staff have kept
              counted_as_paid  = net_received + unmatched_returned
              owed_to_customer = counted_as_paid - price,
                                 but at most `net_received`, less the cash that a replacement may still collect
@@ -64,6 +65,7 @@ from orderwright.domain.payment.surcharge import capture_id, is_capture_id
 from orderwright.domain.process.accounts import capture_amounts as values
 from orderwright.domain.process.accounts import legacy_refunds, payer
 from orderwright.domain.process.accounts.approved_refunds import approved_refunds, deductions
+from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.values import Money, Units
 
@@ -264,13 +266,14 @@ def balance(view: OrderView) -> Balance:
     value = values.value_not_cancelled(view).amount
     automatic = automatic_refund(view, gateway, value)
     overpaid, failed_at_provider = _owed_by_staff(view, gateway, value)
+    kept_at_gateway = kept_debts(view, "overpayment", "external_refund")
 
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=gateway.received,
         elsewhere=tuple(_payments_elsewhere(view, outside)),
         refunded=gateway.refunded,
-        repaid=gateway.repaid - _settled_but_unpaid(view) + outside.returned,
+        repaid=gateway.repaid - _settled_but_unpaid(view) - kept_at_gateway + outside.returned,
         lost=gateway.lost,
         disputed=sum(money.amount for money in open_disputes if money.currency == placed.total.currency),
         goods=values.gross_value(placed, values.units_not_cancelled(view)),
@@ -351,7 +354,7 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     not_invoiced = payments.invoiced - open_invoice
     return OutsideAccount(
         received=payments.received,
-        returned=payments.returned,
+        returned=payments.returned - kept_debts(view, "outside"),
         owed_to_customer=owed_to_customer,
         reductions=reductions,
         unmatched_returned=payments.unmatched_returned,
@@ -432,6 +435,11 @@ def _settled_but_unpaid(view: OrderView) -> int:
 def repaid_debts(view: OrderView) -> int:
     """Return the overpayments and the failed refunds at the provider that staff have paid in another way."""
     return view.process.settled.get("overpayment", 0) + view.process.settled.get("external_refund", 0)
+
+
+def kept_debts(view: OrderView, *debts: Debt) -> int:
+    """Return what the shop has kept of these debts. Like repaid money, it pays for no goods and is never owed again."""
+    return sum(event.amount.amount for event in view.process.repayments if event.is_kept and event.debt in debts)
 
 
 def reductions_by_amount(view: OrderView, received: int) -> int:

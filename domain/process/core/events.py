@@ -358,6 +358,7 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
     - `external_refund`: a refund that was issued directly at the payment provider failed.
 
     With `notify`, the customer gets a refund email. It is false if the debt may have ended without a payment.
+    `is_partial` means that more was owed. **With `is_kept`, the shop keeps `amount` as a fee and has repaid none of it.**
     """
 
     SCHEMA = 2
@@ -368,9 +369,11 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
     note: Note
     at: datetime
     notify: bool = False
+    is_partial: bool = False
+    is_kept: bool = False
 
     def _summary(self) -> str:
-        return Text(self.amount, f" owed ({self.debt}) recorded as settled")
+        return Text(self.amount, f" owed ({self.debt}) ", "kept by the shop" if self.is_kept else "recorded as settled")
 
 
 class AwaitedPaymentReceived(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):

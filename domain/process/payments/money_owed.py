@@ -2,7 +2,7 @@
 
 Besides a failed refund of Orderwright's own, there are three debts: an `overpayment`, an `external_refund` that was
 made directly at the payment provider and failed, and `outside` money, which was not paid through the gateway.
-`process.settled` holds what is recorded as repaid of each.
+`process.settled` holds what is recorded as repaid or kept of each.
 """
 
 from collections.abc import Iterator
@@ -95,8 +95,22 @@ def owed_by_choice(view: OrderView) -> int:
     return sum(unpaid[refund.number] for refund in approved_refunds(view) if refund.outside_gateway)
 
 
+def needs_review(view: OrderView) -> bool:
+    """Return whether the advice for the outside debt says more than to repay it, so that no program may do so unasked."""
+    is_known_to_shop = not payer.repayments(view).is_by_staff
+    return bool(is_known_to_shop or _may_be_lowered(view) or owed_by_choice(view) or _is_cash_open(view))
+
+
+def _may_be_lowered(view: OrderView) -> bool:
+    return any(asked.number or asked.outside_refund or asked.store_credit for asked in open_questions(view))
+
+
+def _is_cash_open(view: OrderView) -> bool:
+    return bool(view.placed.cash_on_delivery and (outside_account(view).awaited or view.returns.replacement_ids()))
+
+
 def _checks_before_repaying(view: OrderView) -> Iterator[str]:
-    if any(asked.number or asked.outside_refund or asked.store_credit for asked in open_questions(view)):
+    if _may_be_lowered(view):
         yield "First decide whether to deduct or ignore the earlier refund, because that can lower this amount. "
     by_choice = owed_by_choice(view)
     if not by_choice:
@@ -115,8 +129,7 @@ def _outside_advice(view: OrderView) -> str:
     by_choice = owed_by_choice(view) >= account.owed_to_customer
     if advice := repayment_advice(view, by_choice=by_choice):
         return advice
-    is_cash_open = view.placed.cash_on_delivery and (account.awaited or view.returns.replacement_ids())
-    if is_cash_open and not view.process.shop.reports_payment():
+    if _is_cash_open(view) and not view.process.shop.reports_payment():
         return (
             "The order is cash on delivery. If a parcel or its replacement was refused or lost, first update its delivery "
             "status and resolve it. Wait until any replacement has collected its cash. Repay what is still listed, "
@@ -133,6 +146,8 @@ def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) 
         return
     amount = view.money(owed)
     key = f"{debt}-{owed + view.process.settled.get(debt, 0)}"
+    if partial_repayments := sum(each.is_partial for each in view.process.repayments if each.debt == debt):
+        key += f"-{partial_repayments}"  # they leave the sum unchanged
     # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     is_disputed = debt == "external_refund" and view.payment.taken_back()  # the total of the lost disputes
     is_certain = is_debt_certain(view) if debt == "outside" else not is_disputed

@@ -3,13 +3,13 @@
 The operator can dismiss a problem, or record a refund that staff made outside Orderwright.
 """
 
-from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
+from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed, why_indivisible
 from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Item, Kind
 from orderwright.domain.text import values_of
-from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_amount, required_reason
 from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
@@ -57,8 +57,14 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
             f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
         )
     names = product_names(context, [item.problem, item.action], order_id)
-    has_excess = item.debt == "outside" and context.open_excess(context.order_view(order_id)) > 0
-    data = {"item": item, "order_id": order_id, "product_names": names, "has_excess": has_excess}
+    view = context.order_view(order_id)
+    data = {
+        "item": item,
+        "order_id": order_id,
+        "product_names": names,
+        "has_excess": item.debt == "outside" and context.open_excess(view) > 0,
+        "is_divisible": not why_indivisible(item, view),
+    }
     return Page(f"forms/{name}.html", data)
 
 
@@ -73,10 +79,15 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
 
 
 def settle(context: RequestContext, order_id: str) -> ViewResult:
-    """Record that the shop paid the customer outside the gateway, or that nothing is left to pay."""
-    key, how = context.request.form.get("item", ""), required_reason(context.request)
-    command = SettleMoneyOwed(order_id, item=key, note=how)
-    return confirm_on_order(context, command, "Recorded as settled.", "Close the item")
+    """Record what the shop paid the customer outside the gateway, or that nothing is left to pay."""
+    form = context.request.form
+    how = required_reason(context.request)
+    keep_rest = "keep_rest" in form
+    amount = None
+    if "amount_major" in form:  # an empty field must not record the whole amount
+        amount = parse_amount(form["amount_major"], context.currency(order_id), "amount", allow_zero=keep_rest)
+    command = SettleMoneyOwed(order_id, item=form.get("item", ""), note=how, amount=amount, keep_rest=keep_rest)
+    return confirm_on_order(context, command, "Recorded as settled.", is_final=True)
 
 
 def _item(context: RequestContext, order_id: str) -> Item | None:

@@ -149,6 +149,8 @@ class _Story(Formatter):
                 return ""  # the provider was not asked
             case MoneyOwedSettled() if self.view.process.shop.is_connector(event.by):
                 return ""  # the shop's refund has its own sentence, and without one no money moves
+            case MoneyOwedSettled(is_kept=True):
+                return "MoneyOwedSettled.kept"
             case OutsideRefundApproved() if payer.promised(self.view.placed):
                 return "OutsideRefundApproved.promised"
             case OutsideRefundApproved(by_choice=False) if refunds_through_shop(self.view):

@@ -70,6 +70,7 @@ def test_webhooks_report_the_edit_both_payments_and_the_appended_lines(shop):
     assert data["order.edited"] == {
         "order_id": "o1",
         "original_order_id": None,
+        "actor": "program",
         "edit": 1,
         "removed": [{"line": 2, "line_id": None, "sku": "pot", "quantity": 1}],
         "added": [

@@ -575,7 +575,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "CustomStepsPlanned": {**SHAPES["CustomStepsPlanned"], "by?": "nonblank", "note?": "text or encrypted"},
     "CustomStepWithdrawn": {**SHAPES["CustomStepWithdrawn"], "note?": "text or encrypted"},
     "CustomStepSignaled": {**SHAPES["CustomStepSignaled"], "awaits_undo?": "flag"},
-    "MoneyOwedSettled": {**SHAPES["MoneyOwedSettled"], "notify?": "flag"},
+    "MoneyOwedSettled": {**SHAPES["MoneyOwedSettled"], "notify?": "flag", "is_partial?": "flag", "is_kept?": "flag"},
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {

@@ -175,7 +175,8 @@ def _returned(model: OrderModel, events: list[Event]) -> int:
     disputes = {row["reference"]: row for row in _own(events, "Disputed")}
     latest = {event.data["reference"]: event.data for event in events if event.type in {"Disputed", "DisputeDecided"}}
     lost = _total([disputes[name] for name, row in latest.items() if row.get("lost") and not row.get("refund")])
-    return model.refunded + pending + lost + _repaid(events)
+    kept = _total([row for row in _own(events, "MoneyOwedSettled") if row.get("is_kept")])
+    return model.refunded + pending + lost + _repaid(events) - kept
 
 
 def _repaid(events: list[Event]) -> int:

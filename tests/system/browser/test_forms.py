@@ -104,7 +104,7 @@ def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     user.click_link("Home")
     user.click_link("Record repayment", beside="GIFT")
     user.fill("card topped up" + Keys.ENTER, "How the customer was paid")
-    user.confirm("Close the item and settle €20.00")
+    user.confirm("Settle €20.00")
     assert shop.ledger("refunds", "GIFT") == []
     user.visit("/")
     assert "GIFT" not in user.text()

@@ -29,6 +29,7 @@ from orderwright.application.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, VersionConflict
+from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.entrypoints.bootstrap import Runtime
@@ -65,6 +66,33 @@ def start(shop, *order_ids):
     shop.receive("pot")
     shop.place(*order_ids)
     shop.worker()
+
+
+def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1", settled=(SettledElsewhere(by="Card in the storefront", amount=4499),))
+    assert client.list_attention_items("o1") == ()
+    client.execute(commands.HoldOrder("o1"))
+    client.execute(commands.RefundOrder("o1", amount=555))
+    owed, hold = client.list_attention_items("o1")
+    assert (owed.kind, owed.amount, owed.currency, owed.operations) == (
+        "money_owed",
+        555,
+        "EUR",
+        ("settle_money_owed",),
+    )
+    assert (hold.kind, hold.amount, hold.operations) == ("hold", None, ("dismiss_item",))
+
+    assert client.execute(commands.DismissItem("o1", item=hold.item, note="known")).applied
+    assert client.execute(commands.SettleMoneyOwed("o1", item=owed.item, amount=554, note="card")).applied
+    [rest] = client.list_attention_items("o1")
+    kept = client.execute(commands.SettleMoneyOwed("o1", item=rest.item, amount=0, keep_rest=True, note="rounding"))
+    assert kept.effect.kept == Money(amount=1, currency="EUR")
+    assert client.list_attention_items("o1") == ()
+    assert client.get_order("o1").balance.returned == 554
+    with pytest.raises(NotFound):
+        client.list_attention_items("o2")
 
 
 def test_an_order_with_any_id_is_readable_at_once_without_a_projector(client):

@@ -252,7 +252,12 @@ ROWS = [
     Row(
         then(paid_by_gift_card, c.CancelOrder("o1")),
         c.SettleMoneyOwed("o1", item="(the item)", note="paid"),
-        {"item": "refund-1"},
+        {"item": "refund-1", "amount": 100},
+    ),
+    Row(
+        then(paid_by_gift_card, c.CancelOrder("o1")),
+        c.SettleMoneyOwed("o1", item="(the item)", note="paid", amount=100),
+        {"amount": 200, "keep_rest": True},
     ),
     Row(
         picking,

@@ -300,6 +300,27 @@ def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monk
     assert re.search(r"BALANCE\s.*\sEUR 24.99 +EUR 24.99 +EUR 10.00 +EUR 0.00 +EUR 0.00", shown, re.DOTALL)
 
 
+def test_staff_record_a_partial_repayment_and_keep_the_rest_in_the_dashboard_and_the_cli(staff, monkeypatch):
+    staff.order("o1", CUP, settled=[{"by": "PayPal", "amount": 2499}])
+    staff.do(c.CancelOrder("o1"))
+    form = "/settle/o1?item=outside-2499"
+    assert 'value="24.99"' in staff.browser.get(form).text
+    assert "only €24.99 is owed" in text(staff.browser.submit(form, "/settle/", amount_major="25", note="PayPal").text)
+    assert "Nothing was changed" in staff.browser.submit(form, "/settle/", amount_major="", note="PayPal").text
+    assert "€4.99 stays owed" in text(staff.browser.review(form, "/settle/", amount_major="20", note="PayPal").text)
+    staff.browser.submit(form, "/settle/", amount_major="20", note="PayPal")
+    assert "Repaid to the customer €20.00 Net paid €4.99 Owed to the customer €4.99" in text(staff.html())
+
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    assert "4.99" in CliRunner().invoke(app, "attention settle o1 outside-2499 --amount 0.09 --reason PayPal").stderr
+    assert CliRunner().invoke(app, "attention settle o1 outside-2499-1 --amount 0.09 --reason PayPal").exit_code == 0
+    staff.browser.submit("/settle/o1?item=outside-2499-2", "/settle/", amount_major="0", keep_rest="on", note="fee")
+    page = text(staff.html())
+    assert "Repaid to the customer €20.09 Net paid €4.90 Of which kept instead of repaid €4.90" in page
+    assert "recorded that the shop keeps €4.90" in text(staff.browser.get("/order/o1").text)
+    assert "Owed to the customer" not in page
+
+
 def test_the_page_of_an_order_with_paid_duties_offers_to_ship_with_another_label(staff):
     staff.order("o1", CUP, duties_paid=True)
     page = text(staff.html())

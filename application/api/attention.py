@@ -1,0 +1,43 @@
+"""The API operation that lists an order's needs-attention items, whose keys other operations take as `item`."""
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.models import AttentionItem
+from orderwright.application.api.operation import Id, Operation, stored_id
+from orderwright.application.api.scopes import Scope
+from orderwright.application.order_views import read_originals, view_of
+from orderwright.application.projections.dismissals import with_current_dismissals
+from orderwright.domain.errors import NotFound
+from orderwright.domain.process.core.attention_item import ActionName, Item
+
+_OPERATIONS_WITH_ITEM = {
+    ActionName.SETTLE: "settle_money_owed",
+    ActionName.DECIDE_REFUND: "decide_refund",
+    ActionName.DISMISS: "dismiss_item",
+}
+
+
+def list_attention_items(context: Context, *, order_id: Id) -> tuple[AttentionItem, ...]:
+    """List the problems of an order that need attention, such as money owed. Failed steps are dead letters instead."""
+    backend = context.backend
+    encoded = stored_id(order_id, "order_id")
+    events = backend.store.read_orders([encoded])
+    if not events:
+        raise NotFound(f"there is no order {order_id}")
+    view = read_originals(backend.store, view_of(encoded, events))
+    return tuple(map(_public_item, backend.attention_items(with_current_dismissals(view, events))))
+
+
+def _public_item(item: Item) -> AttentionItem:
+    advised = {action.name for action in item.actions if action.item == item.key}
+    return AttentionItem(
+        item=item.key,
+        kind=item.kind.value,
+        amount=item.amount.amount if item.amount else None,
+        currency=item.amount.currency if item.amount else None,
+        problem=str(item.problem),
+        action=str(item.action),
+        operations=tuple(operation for name, operation in _OPERATIONS_WITH_ITEM.items() if name in advised),
+    )
+
+
+QUERIES = (Operation("GET", "/orders/{order_id}/attention-items", Scope.READ, list_attention_items),)
