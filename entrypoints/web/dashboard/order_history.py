@@ -34,6 +34,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import (
+    AttentionDismissed,
     CommentAdded,
     EmailResendRequested,
     LabelRateRefused,
@@ -149,6 +150,8 @@ class _Story(Formatter):
                 return ""  # the provider was not asked
             case MoneyOwedSettled() if self.view.process.shop.is_connector(event.by):
                 return ""  # the shop's refund has its own sentence, and without one no money moves
+            case AttentionDismissed(by="stock"):
+                return ""  # nobody saw the item
             case MoneyOwedSettled(is_kept=True):
                 return "MoneyOwedSettled.kept"
             case OutsideRefundApproved() if payer.promised(self.view.placed):

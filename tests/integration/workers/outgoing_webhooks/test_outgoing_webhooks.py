@@ -202,6 +202,7 @@ def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop
     assert held == {
         "order_id": "A",
         "original_order_id": None,
+        "actor": "program",
         "reason": "OTHER",
         "holds": ["OTHER"],
         "name": "OTHER",
@@ -228,6 +229,7 @@ def test_lost_parcel_and_refund_are_reported(shop, webhooks):
         "original_order_id": None,
         "amount": 5,
         "currency": "EUR",
+        "actor": "orderwright",
         "reference": "re_1",
         "parcel": None,
         "edit": None,
