@@ -1,14 +1,27 @@
-"""Submit each order to Orderwright in the transaction that saves it."""
+"""Take the payment, and submit the order to Orderwright in the transaction that saves it."""
 
-from babel.numbers import get_currency_precision
+from decimal import Decimal
+
 from django.db import connection, transaction
 from orderwright import Refusal, outbox
 from oscar.apps.checkout.views import PaymentDetailsView
 from oscar.apps.order.exceptions import UnableToPlaceOrder
+from oscar.apps.payment.models import Source, SourceType
+from oscar.apps.shipping.methods import FixedPrice
+from oscar.apps.shipping.repository import Repository
+
+from shop import provider
+from shop.fulfillment import to_minor
+
+Repository.methods = (FixedPrice(Decimal("4.90"), Decimal("4.90")),)  # a real shop forks Oscar's shipping app instead
 
 
 class CheckoutView(PaymentDetailsView):
-    payment_token = "tok_test"  # for the simulator; a real shop sets its provider's token in handle_payment
+    def handle_payment(self, order_number, total, **_kwargs):
+        amount = to_minor(total.incl_tax, total.currency)
+        provider.charge(str(order_number), amount, key=f"{order_number}-{amount}")
+        card, _ = SourceType.objects.get_or_create(name="Card")
+        self.add_payment_source(Source(source_type=card, currency=total.currency, amount_debited=total.incl_tax))
 
     @transaction.atomic  # Oscar catches this method's exceptions, so ATOMIC_REQUESTS would not roll back
     def handle_order_placement(self, *args, **kwargs):
@@ -16,29 +29,30 @@ class CheckoutView(PaymentDetailsView):
 
     def handle_successful_order(self, order):
         try:
-            outbox.submit(connection, to_document(order, self.payment_token))
+            outbox.submit(connection, to_document(order))
         except Refusal as refusal:
             raise UnableToPlaceOrder(str(refusal)) from refusal
         return super().handle_successful_order(order)
 
 
-def to_document(order, payment_token):
-    scale, address = 10 ** get_currency_precision(order.currency), order.shipping_address
+def to_document(order):
+    address = order.shipping_address
+    total = to_minor(order.total_incl_tax, order.currency)
     return {
         "order_id": str(order.number),
         "customer_id": str(order.user_id) if order.user_id else None,
         "email": order.email,
         "currency": order.currency,
-        "shipping": round(order.shipping_incl_tax * scale),
-        "total": round(order.total_incl_tax * scale),
-        "payment": {"token": payment_token},
+        "shipping": to_minor(order.shipping_incl_tax, order.currency),
+        "total": total,
+        "settled": [{"by": "Card", "amount": total}],
         "lines": [
             {
                 "line_id": str(line.pk),
                 "sku": line.partner_sku,
                 "name": line.title,
                 "quantity": line.quantity,
-                "amount": round(line.line_price_incl_tax * scale),
+                "amount": to_minor(line.line_price_incl_tax, order.currency),
             }
             for line in order.lines.all()
         ],

@@ -8,6 +8,7 @@ from oscar.defaults import *  # noqa: F403
 from psycopg.conninfo import conninfo_to_dict
 
 WEBHOOK_SECRET = os.environ.get("SHOP_WEBHOOK_SECRET")
+PROVIDER_FILE = Path.cwd() / "payments.sqlite3"
 _database = conninfo_to_dict(os.environ["SHOP_DATABASE_URL"])
 DATABASES = {
     "default": {
@@ -17,15 +18,16 @@ DATABASES = {
         "ATOMIC_REQUESTS": True,
     }
 }
-_outcomes = ("Delivered", "Partially delivered", "Undelivered", "Cancelled")
+_statuses = ("Shipped", "Delivered", "Partially delivered", "Undelivered", "Cancelled")
 OSCAR_INITIAL_ORDER_STATUS = "Pending"
-OSCAR_ORDER_STATUS_PIPELINE = {"Pending": ("Shipped", *_outcomes), "Shipped": _outcomes, **dict.fromkeys(_outcomes, ())}
+OSCAR_ORDER_STATUS_PIPELINE = dict.fromkeys(("Pending", *_statuses), _statuses)  # Orderwright can correct an outcome
 
 # The rest is ordinary Oscar configuration.
 DEBUG = True
 SECRET_KEY = "insecure-example-key"
 TIME_ZONE = "UTC"
 SITE_ID = 1
+DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 ROOT_URLCONF = "shop.urls"
 STATIC_URL, MEDIA_URL, MEDIA_ROOT = "/static/", "/media/", Path.cwd() / "media"
 EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"

@@ -1,13 +1,20 @@
-"""Copy the status and tracking numbers from Orderwright's webhooks to the order. A repeated webhook has no effect."""
+"""Apply Orderwright's webhooks to Oscar's orders and stock. A repeated or late webhook has no effect."""
 
 from django.conf import settings
+from django.db import transaction
 from django.http import HttpResponse
 from django.views.decorators.csrf import csrf_exempt
 from oscar.apps.order.models import Order, ShippingEventType
+from oscar.apps.partner.models import StockRecord
 from standardwebhooks import Webhook, WebhookVerificationError
+
+from shop import refunds
+from shop.fulfillment import client
+from shop.models import StockUpdate
 
 
 @csrf_exempt
+@transaction.non_atomic_requests  # a refund needs several transactions
 def receive(request):
     if not settings.WEBHOOK_SECRET:
         return HttpResponse("Set SHOP_WEBHOOK_SECRET", status=503)
@@ -15,19 +22,50 @@ def receive(request):
         event = Webhook(settings.WEBHOOK_SECRET).verify(request.body, dict(request.headers))
     except (WebhookVerificationError, ValueError):
         return HttpResponse(status=400)
-    order = Order.objects.select_for_update().filter(number=event["data"].get("order_id")).first()
-    if order and event["type"] == "parcel.shipped":
-        record_parcel(order, event["data"])
-    elif order and event["type"] == "order.closed":
-        order.set_status(event["data"]["outcome"].replace("_", " ").capitalize())
+    data = event["data"]
+    is_own_order = Order.objects.filter(number=data.get("order_id")).exists()
+    if event["type"] == "stock.changed":
+        update_stock(data, event["sequence"])
+    elif is_own_order and event["type"] == "payment.owed":
+        refunds.process(data["order_id"], data)
+    elif is_own_order:
+        update_order(event["type"], data, request.headers["webhook-id"])
     return HttpResponse(status=204)
 
 
-def record_parcel(order, parcel):
-    shipped, _ = ShippingEventType.objects.get_or_create(name="Shipped")
-    notes = f"Parcel {parcel['parcel']}: {parcel['carrier'] or ''} {parcel['tracking_number'] or ''}"
-    event, created = order.shipping_events.get_or_create(event_type=shipped, notes=notes)
-    for line in parcel["lines"] if created else ():
-        event.line_quantities.create(line=order.lines.get(pk=line["line_id"]), quantity=line["quantity"])
-    if order.status == "Pending" and all(line.has_shipping_event_occurred(shipped) for line in order.lines.all()):
+@transaction.atomic
+def update_stock(level, sequence):
+    """This shop has one warehouse. `available` already excludes the units of the orders that Orderwright knows."""
+    latest, _ = StockUpdate.objects.select_for_update().get_or_create(sku=level["sku"])
+    if sequence > latest.sequence:
+        StockRecord.objects.filter(partner_sku=level["sku"]).update(num_in_stock=level["available"], num_allocated=0)
+        latest.sequence = sequence
+        latest.save()
+
+
+@transaction.atomic
+def update_order(kind, data, webhook_id):
+    order = Order.objects.select_for_update().get(number=data["order_id"])
+    if kind == "parcel.shipped":
+        tracking = f"{data['carrier'] or ''} {data['tracking_number'] or ''}"
+        add_event(order, "Shipped", data["lines"], f"Parcel {data['parcel']}: {tracking} ({webhook_id})")
+    elif kind == "order.cancelled":
+        add_event(order, "Cancelled", data["lines"], f"By {data['actor']} ({webhook_id})")
+    elif kind == "return.received":
+        add_event(order, "Returned", data["restocked"] + data["written_off"], f"Return {data['number']} ({webhook_id})")
+    fulfilled = client.get_order(order.number)
+    if fulfilled.outcome:
+        order.set_status(fulfilled.outcome.replace("_", " ").capitalize())
+    elif fulfilled.fulfillment_status == "fulfilled":
         order.set_status("Shipped")
+
+
+def add_event(order, name, lines, notes):
+    event, is_new = order.shipping_events.get_or_create(
+        event_type=ShippingEventType.objects.get(name=name), notes=notes
+    )
+    if not is_new:
+        return
+    for line in order.lines.all():
+        if quantity := sum(units["quantity"] for units in lines if units["line_id"] == str(line.pk)):
+            event.line_quantities.create(line=line, quantity=quantity)

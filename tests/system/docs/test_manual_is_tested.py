@@ -35,6 +35,7 @@ TESTED = {
     "docs/how-to/logging.md": (1, "system/applications/sentry_events.py"),
     "docs/how-to/manage-orders.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
+    "docs/how-to/own-storefront.md": (3, "system/docs/test_own_storefront.py"),
     "docs/how-to/python-client.md": (
         8,
         "system/docs/test_python_client.py",

@@ -28,7 +28,7 @@ def test_an_export_is_previewed_demonstrated_and_submitted(tmp_path, database):
 
 
 @pytest.mark.timeout(600)
-def test_the_oscar_shop_starts_and_accepts_signed_webhooks(tmp_path, empty_database):
+def test_the_oscar_shop_starts_and_gets_its_stock_from_a_signed_webhook(tmp_path, empty_database):
     shutil.copytree(ROOT / "examples/oscar_shop", tmp_path, dirs_exist_ok=True)
     [script] = Page("examples/oscar_shop/README.md").blocks("sh")
     port = reserve_port()
@@ -37,13 +37,17 @@ def test_the_oscar_shop_starts_and_accepts_signed_webhooks(tmp_path, empty_datab
         "ORDERWRIGHT_OUTBOX_URL=$SHOP_DATABASE_URL": 'ORDERWRIGHT_OUTBOX_URL="$SHOP_DATABASE_URL"',
         "createsuperuser": "createsuperuser --no-input --username staff --email staff@shop.example",
         "8000": str(port),
-        "order.closed": "order.closed >endpoint",
+        "--event '*'": "--event '*' >endpoint",
         "whsec_...": "$(grep -o 'whsec_[^ ]*' endpoint)",
         "dev &": f"dev --port {reserve_port()} >dev.log 2>&1 &",
         "runserver": f"runserver --noreload {port} >shop.log 2>&1 &",
     }.items():
         assert documented in script
         script = script.replace(documented, automated)
-    check = f"curl -fsL --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:{port}/\norderwright webhooks test 1"
+    check = (
+        f"until curl -fsL http://127.0.0.1:{port}/ | grep '100 available'; do sleep 1; done\n"
+        "orderwright webhooks test 1\n"
+        "python -m django makemigrations shop --check"
+    )
     path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
-    assert "Blue cup" in run_script(script + check, tmp_path, within_s=500, SHOP=empty_database, PATH=path).stdout
+    assert "In stock" in run_script(script + check, tmp_path, within_s=500, SHOP=empty_database, PATH=path).stdout

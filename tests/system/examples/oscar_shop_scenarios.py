@@ -32,6 +32,7 @@ def _catalog():
     settings.ALLOWED_HOSTS = ["testserver", "127.0.0.1"]
     call_command("migrate", run_syncdb=True, verbosity=0)
     call_command("create_catalog")
+    apps.get_model("partner.StockRecord").objects.update(num_in_stock=10)
 
 
 @pytest.fixture
@@ -86,7 +87,7 @@ def test_webhooks_put_the_status_and_tracking_number_on_the_order(orderwright_pi
 
     order = Order.objects.get()
     fulfilled = orderwright_pipeline.client.get_order(order.number)
-    assert (order.status, order.shipping_events.count(), fulfilled.captured) == ("Delivered", 1, 2590)
+    assert (order.status, order.shipping_events.count(), fulfilled.balance.paid) == ("Delivered", 1, 3080)
     staff = Client()
     staff.force_login(apps.get_model("auth.User").objects.create_superuser("staff"))
     assert fulfilled.parcels[0].tracking in staff.get(f"/dashboard/orders/{order.number}/").content.decode()
