@@ -7,7 +7,9 @@ from orderwright.application.api.scopes import Scope
 from orderwright.application.order_views import read_originals, view_of
 from orderwright.application.projections.dismissals import with_current_dismissals
 from orderwright.domain.errors import NotFound
+from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.attention_item import ActionName, Item
+from orderwright.domain.process.payments.money_owed import needs_review
 
 _OPERATIONS_WITH_ITEM = {
     ActionName.SETTLE: "settle_money_owed",
@@ -24,10 +26,11 @@ def list_attention_items(context: Context, *, order_id: Id) -> tuple[AttentionIt
     if not events:
         raise NotFound(f"there is no order {order_id}")
     view = read_originals(backend.store, view_of(encoded, events))
-    return tuple(map(_public_item, backend.attention_items(with_current_dismissals(view, events))))
+    view = with_current_dismissals(view, events)
+    return tuple(_public_item(item, view) for item in backend.attention_items(view))
 
 
-def _public_item(item: Item) -> AttentionItem:
+def _public_item(item: Item, view: OrderView) -> AttentionItem:
     advised = {action.name for action in item.actions if action.item == item.key}
     return AttentionItem(
         item=item.key,
@@ -37,6 +40,7 @@ def _public_item(item: Item) -> AttentionItem:
         problem=str(item.problem),
         action=str(item.action),
         operations=tuple(operation for name, operation in _OPERATIONS_WITH_ITEM.items() if name in advised),
+        needs_review=item.debt != "outside" or needs_review(view),
     )
 
 

@@ -167,6 +167,8 @@ class AttentionItem(PublicModel):
     """What to do, in words for people."""
     operations: tuple[str, ...]
     """The advised operations that take the key: `settle_money_owed`, `decide_refund` or `dismiss_item`."""
+    needs_review: bool
+    """False only for money that is owed outside the gateway, and that a program may repay without asking staff."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -45,7 +45,7 @@ def take_next_step(number, owed):
 
 def plan(order, owed):
     current = open_item(order)
-    if owed["needs_review"] or current is None or current.item != owed["item"]:
+    if current is None or current.item != owed["item"] or current.needs_review:
         return False
     amount = max(0, current.amount - fee_to_keep(order))
     order.refunds.create(key=uuid4().hex, item=current.item, amount=amount, keep_rest=amount < current.amount)

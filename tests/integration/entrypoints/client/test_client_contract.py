@@ -83,6 +83,7 @@ def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
         ("settle_money_owed",),
     )
     assert (hold.kind, hold.amount, hold.operations) == ("hold", None, ("dismiss_item",))
+    assert (owed.needs_review, hold.needs_review) == (False, True)
 
     assert client.execute(commands.DismissItem("o1", item=hold.item, note="known")).applied
     assert client.execute(commands.SettleMoneyOwed("o1", item=owed.item, amount=554, note="card")).applied
@@ -91,6 +92,8 @@ def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
     assert kept.effect.kept == Money(amount=1, currency="EUR")
     assert client.list_attention_items("o1") == ()
     assert client.get_order("o1").balance.returned == 554
+    client.execute(commands.RefundOrder("o1", amount=100, outside_gateway=True))
+    assert [item.needs_review for item in client.list_attention_items("o1")] == [True]
     with pytest.raises(NotFound):
         client.list_attention_items("o2")
 
