@@ -74,7 +74,7 @@ class DismissItem(OrderCommand):
 class SettleMoneyOwed(OrderCommand):
     """Record that the shop repaid the customer outside Orderwright. This command moves no money.
 
-    The item's key changes with the amount owed, so an outdated or repeated request is refused with the open amount.
+    A repayment or a change of the debt changes the key, so a repeated or outdated request is refused with the open amount.
 
     Args:
         order_id: The shop's order ID.

@@ -4,7 +4,7 @@ A reversal leaves the order as if the payment had never been recorded, unless so
 
 | Since the payment | The reversal |
 |---|---|
-| The shop has repaid money that it would not have owed without it | Is refused |
+| The shop has repaid or kept money that it would not have owed without it | Is refused |
 | A connected shop has reported the whole payment | Is refused |
 | It has ended the wait for a transfer | Holds the unshipped goods again, with a new deadline |
 | A parcel has left, or a claim was settled, with less cash on delivery | Leaves that cash open like an invoice |
@@ -26,7 +26,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShopPaymentReversed
 from orderwright.domain.process import OrderView, extend
 from orderwright.domain.process.accounts import payer
-from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.accounts.balance import kept_debts, outside_account
 from orderwright.domain.process.core.context import Changes, after, on_process
 from orderwright.domain.process.core.events import AwaitedPaymentReceived, ExcessKept, RecordedPaymentReversed
 from orderwright.domain.process.core.shop_connection import PAID_TWICE
@@ -238,6 +238,9 @@ def _refuse_if_repaid(view: OrderView, earlier: OrderView, amount: int) -> None:
     """Allow a reversal after a repayment only if the shop still owes the whole amount, as after the real payment."""
     _refuse_while_shop_refunds(view)
     account = outside_account(view)
+    kept = kept_debts(view, "outside") - kept_debts(earlier, "outside")
+    if kept and amount > account.owed_to_customer:
+        raise CommandRefused(Text("the shop has kept ", view.money(kept), " of this payment, so it cannot be reversed"))
     repaid = account.returned - outside_account(earlier).returned
     if repaid > 0 and amount > account.owed_to_customer:
         raise CommandRefused(

@@ -31,6 +31,7 @@ from orderwright.domain.process.accounts.balance import (
     balance,
     beyond_gateway,
     gateway_account,
+    kept_debts,
     outside_account,
     reductions_by_amount,
     surplus_funds,
@@ -67,6 +68,8 @@ class Question(Struct, frozen=True, kw_only=True):
             found.append(Text(view.money(self.for_cancelled), " for cancelled goods"))
         if self.in_shop:
             found.append("an unknown amount in the shop, which cannot be deducted")
+        if found and (kept := kept_debts(view, "outside")):
+            return Text(join(" and ", found), ", although the shop has kept ", view.money(kept), " that it owed")
         return join(" and ", found)
 
 

@@ -35,12 +35,17 @@ def add_paid(number, amount, *, key):
 def take_next_step(number, owed):
     """Return whether another step may follow."""
     order = Order.objects.select_for_update().get(number=number)
-    refund = order.refunds.exclude(state="recorded").first()
-    if refund is None:
-        return bool(owed) and plan(order, owed)
-    if refund.state == "planned":
-        return pay(order, refund)
-    return record(order, refund)
+    planned = order.refunds.filter(state="planned").first()
+    paid = order.refunds.filter(state="paid").first()
+    if planned and paid:  # for example, staff have refunded by hand while the provider's API was down
+        advice = f"Delete refund {planned.key} if the provider has not paid it, or else set its state to paid."
+        order.notes.get_or_create(message=f"Refunds are paused. {advice}")
+        return False
+    if planned:
+        return pay(order, planned)
+    if paid:
+        return record(order, paid)
+    return bool(owed) and plan(order, owed)
 
 
 def plan(order, owed):

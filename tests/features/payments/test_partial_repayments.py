@@ -10,7 +10,9 @@ from orderwright.application.commands.result import KeyConflict
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import Refused
 from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.text import values_of
 from tests.kit.parameters import slow_after
 from tests.kit.plugins.seeds import run_seed
 from tests.kit.reports import movements, sales
@@ -146,6 +148,34 @@ def test_an_overpayment_is_kept_only_as_an_excess_because_its_payment_can_be_rev
         settle(shop, amount=60)
         shop.do(c.KeepExcess("o1", amount=40))
         assert returned_and_owed(shop) == (60, 0)
+
+
+def test_a_payment_cannot_be_reversed_after_the_shop_has_kept_a_part_of_it():
+    with closing(Shop()) as shop:
+        place_paid_order(shop, paid_later=True)
+        shop.do(c.CollectPayment("o1", how="elsewhere", amount=TOTAL))
+        shop.do(c.CancelOrder("o1"))
+        settle(shop, amount=0, keep_rest=True)
+        with pytest.raises(CommandRefused):
+            shop.do(c.ReversePayment("o1"))
+        assert balance(shop.view("o1")).awaited == 0
+
+
+def test_staff_hear_of_kept_money_before_they_charge_for_cancelled_goods_that_shipped(shop):
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    settle(shop, amount=0, keep_rest=True)
+    shop.ship(lines={1: 3})
+    [item] = order_items(shop.view("o1"))
+    assert [value.amount for value in values_of(item.action)] == [1111]
+
+
+def test_staff_hear_of_kept_money_before_they_deduct_an_earlier_refund(shop):
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=1111))
+    settle(shop, amount=111, keep_rest=True)
+    with pytest.raises(CommandRefused) as refusal:
+        shop.take_back("o1", {1: 1})
+    assert [value.amount for value in refusal.value.values] == [1111, 1000]
 
 
 def test_a_failed_refund_is_settled_only_in_full():

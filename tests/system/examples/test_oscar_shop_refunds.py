@@ -180,6 +180,18 @@ def staff_withdraw_a_refund_that_is_being_paid(shop, number):
     return 555
 
 
+def staff_refund_by_hand_after_the_provider_failed(shop, number):
+    ship(shop, number)
+    planned = "SELECT number, id, 555, 'outside-555', false, 'planned' FROM order_order WHERE number = %s"
+    shop.query(f"INSERT INTO shop_refund (key, order_id, amount, item, keep_rest, state) {planned} RETURNING 1", number)
+    shop.refund_at_provider(number, 555)
+    shop.payment_event(number, "already-refunded", "5.55")
+    await_paused_refunds(shop, number)
+    shop.query("DELETE FROM shop_refund WHERE key = %s RETURNING 1", number)
+    shop.staff(f"payments refund {number} --amount 5.55")
+    return 555
+
+
 def interrupt(shop, number, *, step, kill="", refund_again=False):
     """At one step of a refund, kill a process, let staff approve another refund, or do both."""
     ship(shop, number)
@@ -226,6 +238,7 @@ LONG_CASES = [
     staff_refund_a_lost_parcel,
     both_sides_cancel_a_unit_and_refund,
     staff_withdraw_a_refund_that_is_being_paid,
+    staff_refund_by_hand_after_the_provider_failed,
     oscar_is_killed_while_it_keeps_the_shipping_fee,
     *(partial(interrupt, step=step, refund_again=True) for step in STEPS),
     *(partial(interrupt, step=step, kill="oscar") for step in STEPS),
