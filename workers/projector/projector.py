@@ -1,7 +1,7 @@
 """The projector loop, which applies new events to the read models.
 
 After each batch of events, the loop pauses for a quarter of a second, or for a second under steady load. A batch costs
-about 30 statements however small it is, and the pause lets most orders pass all their steps within one. The loop skips
+about 25 statements however small it is, and the pause lets most orders pass all their steps within one. The loop skips
 the pause while it has a backlog of events. When no events arrive, it sleeps until a writer notifies it.
 
 Each batch is one transaction. If the database connection breaks, the loop retries the batch and loses no data.

@@ -7,7 +7,7 @@ A change of the number of partitions is immediate if all partitions have process
 Otherwise, the new count is saved as a pending change, and the projectors apply it once that is the case.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orderwright.application.ports.partition_hashing import MAX_PARTITIONS
@@ -65,21 +65,20 @@ def positions(connection: Connection, model: str) -> list[int]:
     return [position for (position,) in connection.execute(_SQL["positions"], {"name": model})] or [0]
 
 
-def try_lock(connection: Connection, model: str, checkpoint_names: Sequence[str]) -> list[str]:
+def try_lock(connection: Connection, checkpoint_names: Sequence[str]) -> list[str]:
     """Try to lock checkpoints until commit, and return the names of those acquired."""
-    if list(checkpoint_names) == [model]:
-        return [model] if connection.execute(_SQL["take"], {"name": model}).fetchone() == (True,) else []
-    rows = connection.execute(_SQL["take_partitions"], {"model": model, "names": list(checkpoint_names)})
-    return [name for (name,) in rows]
+    arguments = {"names": list(checkpoint_names), "models": [model_of(name) for name in checkpoint_names]}
+    return [name for (name,) in connection.execute(_SQL["take"], arguments)]
 
 
 def read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
     """Read checkpoints and lock them until commit. Create the checkpoint of a model that has not started."""
     checkpoints = _read(connection, checkpoint_names)
-    if not checkpoints and len(checkpoint_names) == 1 and model_of(checkpoint_names[0]) == checkpoint_names[0]:
-        connection.execute(_SQL["begin"], {"name": checkpoint_names[0]})
-        checkpoints = _read(connection, checkpoint_names)
-    return checkpoints
+    found = {model_of(checkpoint.name) for checkpoint in checkpoints}
+    missing = [name for name in checkpoint_names if name == model_of(name) and name not in found]
+    for name in missing:
+        connection.execute(_SQL["begin"], {"name": name})
+    return _read(connection, checkpoint_names) if missing else checkpoints
 
 
 def lock_all(connection: Connection, model: str) -> list[Checkpoint]:
@@ -88,9 +87,10 @@ def lock_all(connection: Connection, model: str) -> list[Checkpoint]:
     return read(connection, names(connection, [model]))
 
 
-def move(connection: Connection, checkpoint_names: Iterable[str], position: int) -> None:
-    """Set the position of checkpoints and clear their stopped state."""
-    connection.execute(_SQL["move"], {"names": list(checkpoint_names), "position": position})
+def move(connection: Connection, positions: Mapping[str, int]) -> None:
+    """Set the position of each named checkpoint, and clear its stopped state."""
+    if positions:
+        connection.execute(_SQL["move"], {"names": list(positions), "positions": list(positions.values())})
 
 
 def stop(connection: Connection, name: str, at: int, reason: str, traceback: str) -> None:

@@ -159,12 +159,16 @@ class PostgresProjector:
     ) -> None:
         reach("projector_began")
         with transaction(connection):
-            for model, names in groups:
-                if guarded := [
-                    name for name in names if held is None or self._holds_lease(connection, held[name], result)
-                ]:
-                    advance = _CatchUp(connection, model, self._pages[model.name], self._failed_at, result)
-                    self._reached |= advance.run(guarded, mark)
+            names = [name for _, group in groups for name in group]
+            guarded = [name for name in names if held is None or self._holds_lease(connection, held[name], result)]
+            acquired = checkpoints.try_lock(connection, guarded)
+            locked = checkpoints.read(connection, acquired) if acquired else []
+            result.changed |= len(locked) < len(acquired)
+            moves: dict[str, int] = {}
+            for model, group in groups:
+                advance = _CatchUp(connection, model, self._pages[model.name], self._failed_at, result, moves)
+                self._reached |= advance.run([checkpoint for checkpoint in locked if checkpoint.name in group], mark)
+            checkpoints.move(connection, moves)
             reach("before_projector_commit")
 
     def _owned_checkpoints(self, connection: Connection, held: Mapping[str, Grant] | None) -> Sequence[str]:
@@ -210,10 +214,14 @@ class _CatchUp:
     pages: EventPageReader
     failed_at: MutableMapping[str, int]
     result: AdvanceResult
+    moves: dict[str, int]
+    """The checkpoints' new positions, which the caller stores before it commits."""
 
-    def run(self, names: list[str], mark: int) -> Mapping[str, int]:
-        """Advance the named checkpoints. Return the new position of each one that could be locked."""
-        locked = self._lock(names)
+    def run(self, locked: list[Checkpoint], mark: int) -> Mapping[str, int]:
+        """Advance the locked checkpoints, and return the new position of each."""
+        is_incomplete = any(checkpoint.position < checkpoint.refill_to for checkpoint in locked)
+        if is_incomplete and is_replaying(self.connection, self.model.name):
+            return {}  # the replay is already applying these events
         reached = {checkpoint.name: checkpoint.position for checkpoint in locked}
         runnable = [
             checkpoint
@@ -247,16 +255,7 @@ class _CatchUp:
         """Clear a custom projection's resolved version mismatch when there is no event to apply."""
         for checkpoint in runnable:
             if checkpoint.stopped_at is not None and checkpoint.position >= mark and not self.model.built_in:
-                checkpoints.move(self.connection, [checkpoint.name], checkpoint.position)
-
-    def _lock(self, names: list[str]) -> list[Checkpoint]:
-        acquired = checkpoints.try_lock(self.connection, self.model.name, names)
-        locked = checkpoints.read(self.connection, acquired) if acquired else []
-        self.result.changed |= len(locked) < len(acquired)
-        is_incomplete = any(checkpoint.position < checkpoint.refill_to for checkpoint in locked)
-        if is_incomplete and is_replaying(self.connection, self.model.name):
-            return []  # the replay is already applying these events
-        return locked
+                self.moves[checkpoint.name] = checkpoint.position
 
     def _apply_page(self, group: list[Checkpoint], after: int, up_to: int) -> dict[str, int]:
         page = self.pages.read(self.connection, after=after, up_to=up_to, only=_partition_filter(group))
@@ -264,10 +263,11 @@ class _CatchUp:
         reach("before_checkpoint")
         if stop is not None:
             return self._halt(group, stop)
-        checkpoints.move(self.connection, [checkpoint.name for checkpoint in group], page.last)
+        moved = {checkpoint.name: page.last for checkpoint in group}
+        self.moves.update(moved)
         self.result.events = max(self.result.events, len(page.events))
         self.result.more |= page.full
-        return {checkpoint.name: page.last for checkpoint in group}
+        return moved
 
     def _halt(self, group: list[Checkpoint], stop: Stop) -> dict[str, int]:
         """Stop the failing event's partition. The others advance to the same position and continue next time."""
@@ -276,12 +276,13 @@ class _CatchUp:
             checkpoint.name for checkpoint in group if checkpoint.partition == number or checkpoint.partitions == 1
         ]
         if others := [checkpoint.name for checkpoint in group if checkpoint.name != halted]:
-            checkpoints.move(self.connection, others, stop.position - 1)
+            self.moves.update(dict.fromkeys(others, stop.position - 1))
             self.result.more = True
         self._record_stop(halted, stop.position, stop.reason, stop.traceback)
         return {checkpoint.name: stop.position - 1 for checkpoint in group}
 
     def _record_stop(self, name: str, position: int, reason: str, traceback: str = "") -> None:
+        self.moves.pop(name, None)  # that of an earlier page would clear the stop
         checkpoints.stop(self.connection, name, position, reason, traceback)
         self.failed_at[name] = position
         self.result.stopped.append(Stopped(name=name, position=position, reason=reason))

@@ -1,13 +1,11 @@
 -- Checkpoints, event pages and shadow tables. Advisory locks: see 0003_read_models.sql.
 
+-- A partition also takes a shared lock on its model. A rebuild takes that lock exclusively.
 -- name: take
-SELECT pg_try_advisory_xact_lock(7303, hashtext(%(name)s))
-
--- Also takes a shared lock on the model. A rebuild takes that lock exclusively.
--- name: take_partitions
 SELECT n.name
-FROM unnest(%(names)s::text[]) AS n(name)
-WHERE pg_try_advisory_xact_lock_shared(7303, hashtext(%(model)s)) AND pg_try_advisory_xact_lock(7303, hashtext(n.name))
+FROM unnest(%(names)s::text[], %(models)s::text[]) AS n(name, model)
+WHERE CASE WHEN n.name = n.model OR pg_try_advisory_xact_lock_shared(7303, hashtext(n.model))
+    THEN pg_try_advisory_xact_lock(7303, hashtext(n.name)) END
 
 -- name: wait_for
 SELECT pg_advisory_xact_lock(7303, hashtext(%(name)s))
@@ -61,10 +59,11 @@ SELECT want_partitions(%(name)s, %(partitions)s)
 SELECT swap_partitions(%(name)s)
 
 -- name: move
-UPDATE checkpoints
-SET position = %(position)s, state = 'running', stopped_at = NULL, reason = '', traceback = '',
+UPDATE checkpoints c
+SET position = n.position, state = 'running', stopped_at = NULL, reason = '', traceback = '',
     moved_at = clock_timestamp()
-WHERE name = ANY (%(names)s)
+FROM unnest(%(names)s::text[], %(positions)s::bigint[]) AS n(name, position)
+WHERE c.name = n.name
 
 -- name: stop
 UPDATE checkpoints
