@@ -1,6 +1,6 @@
 """Draw docs/pictures/benchmarks.svg from the saved results, and print its figures and their ratios.
 
-It also updates the manual's tables of `benchmarks.fleet`. These commands measure the results again:
+It also updates the manual's tables of `benchmarks.peers` and `benchmarks.fleet`. These commands measure the results again:
 
     python -m benchmarks.peers --save benchmarks/results/peers.json
     python -m benchmarks.fleet --save benchmarks/results/fleet.json
@@ -20,7 +20,8 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
-from benchmarks.fleet.tables import updated_pages
+from benchmarks.fleet import tables as fleet_tables
+from benchmarks.peers import tables as peer_tables
 from benchmarks.result_tables import median_and_range, ratios
 from benchmarks.saved_results import SavedResults, load_results
 
@@ -31,13 +32,7 @@ THROUGHPUT_CASES = {
     "8-clients-300ms": "8 clients, services respond in 300 ms",
     "1-client": "1 client",
 }
-THROUGHPUT_SYSTEMS = {
-    "orderwright": "Orderwright, database client",
-    "orderwright kombu": "Orderwright, kombu on RabbitMQ",
-    "orderwright run": "Orderwright, database, one process",
-    "celery-gevent": "Celery on RabbitMQ",
-    "dbos-steps": "DBOS",
-}
+TABLES = {"peers.json": peer_tables.updated_pages, "fleet.json": fleet_tables.updated_pages}
 FLEET_CASES = {"2-workers": "2 workers", "8-workers": "8 workers", "24-workers": "24 workers"}
 FLEET_SYSTEMS = {
     "orderwright-pgmq": "Orderwright on PGMQ",
@@ -110,11 +105,12 @@ def summarize(panel: Panel) -> Iterator[str]:
 
 def _throughput(results: SavedResults) -> Panel:
     groups = {}
-    for case, systems in results.cases.items():
-        groups[THROUGHPUT_CASES[case]] = [
-            Bar(label, [run["orders_per_s"] for run in systems[name]]) for name, label in THROUGHPUT_SYSTEMS.items()
+    for case, heading in THROUGHPUT_CASES.items():
+        groups[heading] = [
+            Bar(peer_tables.LABELS[name], [run["orders_per_s"] for run in rounds])
+            for name, rounds in results.cases[case].items()
         ]
-    note = "Orderwright, Celery {celery} and DBOS {dbos} call the same simulated services."
+    note = "Orderwright, PGQueuer {pgqueuer}, Celery {celery} and DBOS {dbos} call the same simulated services."
     return Panel(title="Throughput in orders per second", note=note.format_map(results.versions), groups=groups)
 
 
@@ -219,8 +215,9 @@ def main() -> None:
     ).parse_args()
     panels = load_panels()
     PICTURE.write_text(draw(panels), encoding="utf-8")
-    for path, text in updated_pages(load_results(RESULTS / "fleet.json")).items():
-        path.write_text(text, encoding="utf-8")
+    for file, updated_pages in TABLES.items():
+        for path, text in updated_pages(load_results(RESULTS / file)).items():
+            path.write_text(text, encoding="utf-8")
     for panel in panels:
         print(*summarize(panel), sep="\n")
 

@@ -205,6 +205,12 @@ class Pipeline:
         self._processes.append(("worker", process))
         return process.pid
 
+    def kill_workers(self) -> None:
+        workers = [process for role, process in self._processes if role == "worker"]
+        self._processes = [(role, process) for role, process in self._processes if role != "worker"]
+        for process in workers:
+            process.kill()
+
     def restart_database(self) -> None:
         self._connection.close()
         self._postgres.stop()

@@ -1,6 +1,8 @@
 """Measure the entrances side by side, and optionally compare them with another commit.
 
-The workload is that of `benchmarks.peers`, with separate processes. CPU time includes the client, PostgreSQL and RabbitMQ.
+The orders and processes are those of `benchmarks.peers`, but the workers get no warm-up, and timing ends with the last
+closed order. CPU time includes the client, PostgreSQL and RabbitMQ.
+
 The default cases run on RabbitMQ. Each names one of `benchmarks.entrances` and its client threads, such as `kombu-8`.
 `--cases` selects others, which submit through the database and run on PGMQ:
 
@@ -28,9 +30,9 @@ from statistics import median
 import psycopg
 
 from benchmarks.commit_comparison import ROOT, copy_of
-from benchmarks.deployed import PROCESSES, Deployment, deploy
+from benchmarks.deployed import Deployment, deploy
 from benchmarks.entrances import ROLES
-from benchmarks.peers.__main__ import Case, measure_orderwright
+from benchmarks.peers.systems import Workload, start_orderwright
 from benchmarks.result_tables import median_and_range, ratios
 from orderwright import Client
 from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -40,7 +42,7 @@ from tests.kit.servers.hosted import hosted_server
 from tests.kit.servers.postgres import PostgresServer
 
 ENTRANCES = {
-    f"{entrance}-{clients}": Case(
+    f"{entrance}-{clients}": Workload(
         clients=clients, entrance=entrance, rabbitmq=True, orders=1200 if clients > 1 else 600
     )
     for entrance in ROLES
@@ -48,11 +50,11 @@ ENTRANCES = {
 }
 WORKLOADS = {
     **ENTRANCES,
-    "1": Case(clients=1, orders=500),
-    "8": Case(clients=8, orders=1500),
-    "64": Case(clients=64, orders=1500),
-    "300ms": Case(clients=8, latency_ms=300, orders=2400),
-    "step": Case(clients=8, orders=1500),
+    "1": Workload(clients=1, orders=500),
+    "8": Workload(clients=8, orders=1500),
+    "64": Workload(clients=64, orders=1500),
+    "300ms": Workload(clients=8, latency_ms=300, orders=2400),
+    "step": Workload(clients=8, orders=1500),
 }
 CASES = (*WORKLOADS, "lone", "connect")
 INSTANT_STEP = {"ORDERWRIGHT_CUSTOM_STEPS": "benchmarks.worker:INSTANT"}
@@ -67,10 +69,20 @@ def measure(case: str) -> None:
     elif case == "connect":
         figures = _round_trips()
     else:
-        result = measure_orderwright(WORKLOADS[case], PROCESSES, **(INSTANT_STEP if case == "step" else {}))
-        cpu_ms = result.cpu_ms + result.client_cpu_ms
-        figures = {"orders/s": result.per_s, "CPU ms per order": cpu_ms, "a worker's MB": result.worker_mb}
+        figures = _throughput(WORKLOADS[case], environment=INSTANT_STEP if case == "step" else {})
     print(json.dumps(figures))
+
+
+def _throughput(workload: Workload, *, environment: dict[str, str]) -> dict[str, float]:
+    with start_orderwright(workload, environment=environment) as system:
+
+        def submit_orders() -> None:
+            system.submit(workload.orders, clients=workload.clients)
+            system.pipeline.wait_until("SELECT count(*) = %s FROM events WHERE type = 'OrderPlaced'", workload.orders)
+
+        result = system.pipeline.process_orders(submit_orders)
+    cpu_ms = sum(ms for role, ms in result.cpu_ms.items() if role != "simulator")
+    return {"orders/s": result.orders_per_s, "CPU ms per order": cpu_ms, "a worker's MB": result.peak_mb["worker"]}
 
 
 def _lone_order() -> dict[str, float]:

@@ -42,8 +42,8 @@ from benchmarks.fleet.slow_call import FAST_PREFIX, Call, read_calls
 from benchmarks.fleet.with_orderwright import SINGLE_PREFIX
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from benchmarks.peers.__main__ import peer_process, rabbitmq_server
 from benchmarks.peers.environment import peer_python
+from benchmarks.peers.systems import peer_process, rabbitmq_server
 from benchmarks.resource_usage import peak_mb
 from benchmarks.result_tables import median_and_range
 from benchmarks.saved_results import Rounds, save_results
@@ -153,8 +153,8 @@ def measure_celery(case: Case) -> Result:
         environment = {**os.environ, **_call_environment(case, calls_file), broker.variable: broker.address}
 
         def start_worker(_number: int) -> tuple[int, float]:
-            pid = stack.enter_context(peer_process(CELERY_WORKER, environment))
-            return pid, time.time()
+            process = stack.enter_context(peer_process(CELERY_WORKER, environment))
+            return process.pid, time.time()
 
         def start_workers(count: int) -> dict[int, float]:
             with ThreadPoolExecutor() as threads:

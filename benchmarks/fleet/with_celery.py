@@ -38,4 +38,4 @@ if __name__ == "__main__":
         producer.connection.connect()
     print_ready()
     orders, prefix = sys.argv[1:]
-    submit_all(lambda number: task.delay(f"{prefix}{number}"), int(orders), CLIENTS)
+    submit_all(lambda number: task.delay(f"{prefix}{number}"), range(int(orders)), CLIENTS)

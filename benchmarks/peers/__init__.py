@@ -1,1 +1,1 @@
-"""Comparison with Celery, DBOS and Temporal on the same orders, steps, events and gateways (`make bench-peers`)."""
+"""Comparison with PGQueuer, Celery, DBOS and Temporal on the same orders, events and services (`make bench-peers`)."""

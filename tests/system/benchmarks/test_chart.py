@@ -4,9 +4,10 @@ import re
 
 import pytest
 
-from benchmarks.chart import AXIS_WIDTH, AXIS_X, PICTURE, RESULTS, Bar, Panel, draw, load_panels, summarize
-from benchmarks.fleet.tables import updated_pages
-from benchmarks.saved_results import load_results
+from benchmarks.chart import AXIS_WIDTH, AXIS_X, PICTURE, RESULTS, TABLES, Bar, Panel, draw, load_panels, summarize
+from benchmarks.manual_tables import BENCHMARKS
+from benchmarks.peers.tables import LABELS, THROUGHPUT_CASES
+from benchmarks.saved_results import SavedResults, load_results
 
 PANEL = Panel(title="Rate", note="", groups={"case": [Bar("Orderwright", [40, 50, 100]), Bar("Peer", [10, 25, 20])]})
 
@@ -15,9 +16,26 @@ def test_the_committed_picture_is_drawn_from_the_committed_results() -> None:
     assert PICTURE.read_text(encoding="utf-8") == draw(load_panels()), "run `python -m benchmarks.chart`"
 
 
-def test_the_fleet_tables_in_the_manual_show_the_committed_results() -> None:
-    for path, text in updated_pages(load_results(RESULTS / "fleet.json")).items():
+@pytest.mark.parametrize("file", TABLES)
+def test_the_tables_in_the_manual_show_the_committed_results(file: str) -> None:
+    for path, text in TABLES[file](load_results(RESULTS / file)).items():
         assert path.read_text(encoding="utf-8") == text, "run `python -m benchmarks.chart`"
+
+
+def test_the_tables_of_the_peers_give_medians_and_the_ratio_within_rounds() -> None:
+    costs = {"cpu_ms_per_order": 8, "memory_mb": 300, "postgres_mb": 90}
+    rates = {"orderwright": (40, 50, 100), "dbos-steps": (10, 25, 20)}
+    throughput = {name: [{"orders_per_s": rate, **costs} for rate in rates[name]] for name in rates}
+    crash = {"repeated": 9, "repeated_money_goods": 2, "unrecorded": 7, "unrecorded_money_goods": 1}
+    cases = dict.fromkeys(THROUGHPUT_CASES, throughput) | {
+        "lone": {name: [{"payment_ms": 7.44, "statements": 30}] for name in LABELS},
+        "crash": {name: [crash] for name in LABELS},
+    }
+
+    page = TABLES["peers.json"](SavedResults(machine=[], versions={}, cases=cases))[BENCHMARKS]
+
+    assert "| 1 client | DBOS, steps | 20 | 4.00 | 8.0 | 300+90 |\n" in page
+    assert "| DBOS, steps | 7.4 | 30 | 9 (2) | 7 (1) |\n" in page
 
 
 def test_bars_start_at_zero_and_end_at_the_median() -> None:
