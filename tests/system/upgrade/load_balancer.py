@@ -8,19 +8,22 @@ from contextlib import contextmanager
 from tests.kit.servers.ports import reserve_ports
 from tests.kit.waiting import await_that
 
-# A marker file removes an upstream, because reloading the configuration would close the clients' connections.
+# Marker files remove and move the upstreams, because reloading the configuration would close the clients' connections.
 CADDYFILE = """{{
     admin off
     auto_https off
 }}
 http://127.0.0.1:{port} {{
     bind 127.0.0.1
-    @without_first file /removed-{first}
-    @without_second file /removed-{second}
+    @without_first file /removed-first
+    @without_second file /removed-second
+    @moved file /moved
     route {{
+        vars first 127.0.0.1:{first}
+        vars @moved first 127.0.0.1:{spare}
         reverse_proxy @without_first 127.0.0.1:{second}
-        reverse_proxy @without_second 127.0.0.1:{first}
-        reverse_proxy 127.0.0.1:{first} 127.0.0.1:{second} {{
+        reverse_proxy @without_second {{vars.first}}
+        reverse_proxy {{vars.first}} 127.0.0.1:{second} {{
             lb_policy round_robin
         }}
     }}
@@ -31,12 +34,13 @@ http://127.0.0.1:{port} {{
 class LoadBalancer:
     def __init__(self, folder):
         self._folder = folder
-        self.port, *self.upstreams = reserve_ports(3)
+        self.port, first, second, self.spare_port = reserve_ports(4)
+        self.upstreams = {"first": first, "second": second}
 
     @contextmanager
     def running(self):
-        first, second = self.upstreams
-        (self._folder / "Caddyfile").write_text(CADDYFILE.format(port=self.port, first=first, second=second))
+        caddyfile = CADDYFILE.format(port=self.port, spare=self.spare_port, **self.upstreams)
+        (self._folder / "Caddyfile").write_text(caddyfile)
         environment = {"PATH": os.environ["PATH"], "HOME": str(self._folder)}
         log = self._folder / "caddy.log"
         with (
@@ -56,6 +60,15 @@ class LoadBalancer:
         marker.touch()
         yield
         marker.unlink()
+
+    def move_first_upstream(self):
+        """Send the first upstream's new requests to the spare port. Its former port becomes the spare one."""
+        self.upstreams["first"], self.spare_port = self.spare_port, self.upstreams["first"]
+        marker = self._folder / "moved"
+        if marker.exists():
+            marker.unlink()
+        else:
+            marker.touch()
 
     def _is_listening(self):
         with socket.socket() as probe:

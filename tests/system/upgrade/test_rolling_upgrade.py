@@ -1,7 +1,7 @@
-"""Replace the processes of the previous release one by one while orders arrive, and roll back in the same way.
+"""Follow the manual's rolling upgrade while orders arrive, go back in the same way, and follow both routes from 0.9.0.
 
 The installation has a hosted database with separate roles, RabbitMQ, two API processes behind Caddy and a custom
-projection. The short form only upgrades. The full form upgrades, rolls back and upgrades again.
+projection. The short form only upgrades. The full form upgrades, goes back and upgrades again.
 Run pytest with `-rP` to see the numbers of orders and refunds.
 """
 
@@ -14,6 +14,7 @@ from itertools import count
 import psycopg
 import pytest
 
+from tests.kit.docs.page import Page
 from tests.kit.program import Program
 from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.selection import new_rabbitmq
@@ -22,7 +23,7 @@ from tests.system.upgrade import unreadable
 from tests.system.upgrade.installation import Installation
 from tests.system.upgrade.load_balancer import LoadBalancer
 from tests.system.upgrade.record_surface import run_script
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, RELEASE_0_9_0, RELEASE_0_10_0, checkout_release
 from tests.system.upgrade.traffic import (
     IN_STOCK,
     PRICE,
@@ -32,6 +33,7 @@ from tests.system.upgrade.traffic import (
     Traffic,
     database_client,
     kombu_producer,
+    order_producer,
 )
 
 pytestmark = [
@@ -41,8 +43,11 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("caddy"), reason="Caddy is not installed (Debian: apt install caddy)"),
 ]
 
+GUIDE = Page("docs/operations/upgrade.md")
 INITIAL_STOCK = 100_000
 SINGLE_PROCESSES = ("relay", "projector", "intake", "dlq-consumer")
+APIS = {"api-on-a-new-port": "first", "api-on-the-same-port": "second"}
+"""Each API process's upstream in the load balancer. The name says where its successor listens."""
 IGNORED_CHECKS = {"migrations", "fsync", "synchronous_commit", "full_page_writes"}
 """Migrations can be pending before an upgrade, and the test server turns the three settings off."""
 
@@ -63,20 +68,49 @@ def broker_url(tmp_path_factory):
 
 
 @pytest.fixture
-def releases(empty_database, login, broker_url, simulator, tmp_path):
-    """The previous release and this checkout, with the same settings and custom projection."""
+def install(empty_database, login, broker_url, simulator, tmp_path):
+    """A function that returns a release, or this checkout. All have the same settings and custom projection."""
     environment = {
         "DATABASE_URL": login,
         "ORDERWRIGHT_BROKER_URL": broker_url,
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
         "ORDERWRIGHT_PROJECTIONS": "daily_revenue:DailyRevenue",
     }
-    old = checkout_release(PREVIOUS_RELEASE, tmp_path / "old", environment)
-    new = Program(tmp_path / "new", environment)
-    new.folder.mkdir()
-    for program in (old, new):
-        shutil.copy(old.source / "examples/daily_revenue.py", program.folder)
-    return Installation(old, empty_database), Installation(new, empty_database)
+
+    def install(commit=None):
+        folder = tmp_path / (commit or "checkout")
+        folder.mkdir()
+        program = checkout_release(commit, folder, environment) if commit else Program(folder, environment)
+        if not (tmp_path / "daily_revenue.py").exists():  # the shop keeps the projection of its first release
+            shutil.copy(program.source / "examples/daily_revenue.py", tmp_path)
+        shutil.copy(tmp_path / "daily_revenue.py", folder)
+        return Installation(program, empty_database)
+
+    return install
+
+
+@pytest.fixture
+def start_shop(empty_database, broker_url, tmp_path):
+    """A function that starts a release's processes, and returns them with the channels that need no database client."""
+
+    def start_shop(release, worker_count=2):
+        release.migrate()
+        release.run("replay --changed")
+        release.run("broker setup --wait 60")
+        release.run(f"stock receive MAIN {IN_STOCK} {INITIAL_STOCK} --delivery D-1")
+        token = release.run("tokens create shop --scope submit --scope payments").out.strip()
+        fleet = Fleet(stack, proxy, database, worker_count)
+        fleet.start(release, *fleet.names)
+        traffic = Traffic(Api(proxy.port, token), fleet.has_event)
+        traffic.add_channel("HTTP", traffic.api.submit)
+        traffic.add_channel("KOMBU", stack.enter_context(kombu_producer(broker_url)))
+        traffic.add_channel("PRODUCER", stack.enter_context(order_producer(release.program)))
+        return fleet, traffic
+
+    with ExitStack() as stack:
+        database = stack.enter_context(psycopg.connect(empty_database, autocommit=True))
+        proxy = stack.enter_context(LoadBalancer(tmp_path).running())
+        yield start_shop
 
 
 class Fleet:
@@ -86,31 +120,34 @@ class Fleet:
         self.proxy = proxy
         self.database = database
         self.workers = [f"worker-{number}" for number in range(worker_count)]
-        self.apis = {f"api-{port}": port for port in proxy.upstreams}
-        self.commands = {
-            **dict.fromkeys(self.workers, ("worker",)),
-            **{name: (name,) for name in SINGLE_PROCESSES},
-            **{name: ("web", "--serve=api", f"--port={port}") for name, port in self.apis.items()},
-        }
+        self.names = [*self.workers, *SINGLE_PROCESSES, *APIS]
         self._stack = stack
         self._processes = {}
         self._numbers = count()
 
-    def start(self, release, *names):
-        """Start the processes, and wait until their readiness probes pass."""
+    def start(self, release, *names, port=None):
+        """Start the processes, and wait until their readiness probes pass. An API defaults to its upstream's port."""
         directories = {name: release.program.folder / f"runtime-{next(self._numbers)}" for name in names}
         for name, directory in directories.items():
             directory.mkdir()
-            running = release.program.running(*self.commands[name], ORDERWRIGHT_RUNTIME_DIR=str(directory))
+            running = release.program.running(*self._command(name, port), ORDERWRIGHT_RUNTIME_DIR=str(directory))
             self._processes[name] = self._stack.enter_context(running)
         for name, directory in directories.items():
             is_ready = partial(self._is_ready, release, name, directory)
             await_that(is_ready, self._processes[name].log.read_text, within_s=TIMEOUT_S, interval_s=0.1)
 
-    def stop(self, name):
-        self._assert_running(name)
-        result = self._processes.pop(name).stop()
-        assert result.code == 0, (name, result)
+    def start_successor(self, release, name, port=None):
+        """Start a process beside the one of this name, and return the name by which to stop the old one."""
+        old_name = f"old-{name}"
+        self._processes[old_name] = self._processes.pop(name)
+        self.start(release, name, port=port)
+        return old_name
+
+    def stop(self, *names):
+        for name in names:
+            self._assert_running(name)
+            result = self._processes.pop(name).stop()
+            assert result.code == 0, (name, result)
 
     def await_work_by(self, *groups):
         """Wait until a worker of each group has stored a new event. An event's actor ends with the process ID."""
@@ -131,6 +168,11 @@ class Fleet:
     def has_event(self, stream, event):
         return self.database.execute("SELECT 1 FROM events WHERE stream = %s AND type = %s", [stream, event]).fetchone()
 
+    def _command(self, name, port):
+        if name in APIS:
+            return "web", "--serve=api", f"--port={port or self.proxy.upstreams[APIS[name]]}"
+        return ("worker",) if name in self.workers else (name,)
+
     def _is_ready(self, release, name, directory):
         self._assert_running(name)
         return release.program.call("health", "ready", "--runtime-dir", directory).code == 0
@@ -140,15 +182,28 @@ class Fleet:
 
 
 def replace(fleet, traffic, target, *names):
-    """Replace the processes one by one. While each is down, an order arrives on every channel."""
+    """Start each successor first. An order arrives on every channel while both run, and after the old one has stopped."""
     for name in names:
-        with ExitStack() as stack:
-            if name in fleet.apis:
-                stack.enter_context(fleet.proxy.without(fleet.apis[name]))
-                traffic.api.await_current_request()
-            fleet.stop(name)
-            traffic.submit_on_each_channel()
-            fleet.start(target, name)
+        old_name = fleet.start_successor(target, name)
+        traffic.submit_on_each_channel()
+        fleet.stop(old_name)
+        traffic.submit_on_each_channel()
+
+
+def replace_api_on_a_new_port(fleet, traffic, target):
+    old_name = fleet.start_successor(target, "api-on-a-new-port", fleet.proxy.spare_port)
+    fleet.proxy.move_first_upstream()
+    traffic.api.await_current_request()
+    fleet.stop(old_name)
+    traffic.submit_on_each_channel()
+
+
+def replace_api_on_the_same_port(fleet, traffic, target):
+    with fleet.proxy.without("second"):
+        traffic.api.await_current_request()
+        fleet.stop("api-on-the-same-port")
+        traffic.submit_on_each_channel()
+        fleet.start(target, "api-on-the-same-port")
 
 
 def place_backorders(release, traffic, sku):
@@ -165,7 +220,11 @@ def supply_backorders(release, orders, sku):
 
 
 def check_doctor(release):
-    failures = [finding for finding in release.query("doctor") if finding["state"] == "fail"]
+    failures = [
+        finding
+        for finding in release.query(GUIDE.span("orderwright doctor").removeprefix("orderwright "))
+        if finding["state"] == "fail"
+    ]
     assert {finding["check"] for finding in failures} <= IGNORED_CHECKS, str(failures)
 
 
@@ -174,28 +233,39 @@ def check_readable(previous):
     assert run_script(unreadable.__file__, previous.program.source, previous.dsn) == []
 
 
+def check_and_migrate(target):
+    """Do the manual's steps 1 and 2."""
+    check_doctor(target)
+    target.run(GUIDE.span("orderwright migrate up --no-refill"))
+    target.run(GUIDE.span("orderwright migrate grants"))
+
+
+def refill(target):
+    """Do the manual's step 4."""
+    target.run("migrate up")
+    target.run(GUIDE.span("orderwright replay"))
+
+
 def switch(fleet, traffic, source, target, sku):
     """Follow the manual with the target release, which must finish the source's refund and its backorders of the SKU."""
     backorders = place_backorders(source, traffic, sku)
     to_refund = traffic.submit("HTTP")
-    check_doctor(target)
-    target.run("migrate up --no-refill")
-    target.run("migrate grants --existing")
+    check_and_migrate(target)
 
     first_half, second_half = fleet.workers[::2], fleet.workers[1::2]
-    first_api, second_api = fleet.apis
-    replace(fleet, traffic, target, first_api, *first_half)
+    replace_api_on_a_new_port(fleet, traffic, target)
+    replace(fleet, traffic, target, *first_half)
     fleet.await_work_by(first_half, second_half)
     replace(fleet, traffic, target, *SINGLE_PROCESSES)
 
     # The source's API approves a refund, which stays unpaid until only the target's workers are left.
     source.await_event("OrderClosed", to_refund)
     fleet.pause_refunds(source)
-    with fleet.proxy.without(fleet.apis[first_api]):
+    with fleet.proxy.without("first"):
         traffic.refund(to_refund)
-    replace(fleet, traffic, target, *second_half, second_api)
-    target.run("migrate up")
-    target.run("replay --changed")
+    replace(fleet, traffic, target, *second_half)
+    replace_api_on_the_same_port(fleet, traffic, target)
+    refill(target)
 
     assert to_refund not in target.orders_with("Refunded")
     target.run("settings unset paused --reason test")
@@ -225,30 +295,39 @@ def check_everything_happened_once(traffic, simulator, database):
     assert database.execute("SELECT order_id, step, reason FROM dead_letters").fetchall() == []
 
 
+def finish_and_check(fleet, traffic, simulator, *, current, previous):
+    """Let the current release finish all orders. Both releases must then accept what is stored."""
+    current.await_event("OrderClosed", *traffic.orders)
+    current.await_event("Refunded", *traffic.refunded)
+    current.await_workers()
+    assert current.attention() == set()
+    fleet.stop(*fleet.names)
+    check_readable(previous)
+    check_everything_happened_once(traffic, simulator, fleet.database)
+
+    on_hand = {row["sku"]: row["on_hand"] for row in current.query("stock show") if row["on_hand"]}
+    assert on_hand == {IN_STOCK: INITIAL_STOCK - len(traffic.orders)}
+    for release in (previous, current):
+        assert release.run("reconcile --json").json() == []
+        release.run("replay --verify")
+    channels = Counter(order.partition("-")[0] for order in traffic.orders)
+    backorders = sum(len(skus) > 1 for skus in traffic.orders.values())
+    print(f"{channels.total()} orders {dict(channels)}, {len(traffic.refunded)} refunds, {backorders} backorders")  # noqa: T201
+
+
 @pytest.mark.parametrize(
     ("worker_count", "switch_count"),
     [pytest.param(2, 1, id="short"), pytest.param(4, 3, id="full", marks=pytest.mark.night)],
 )
 def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
-    worker_count, switch_count, *, releases, broker_url, simulator, tmp_path
+    worker_count, switch_count, *, install, start_shop, simulator
 ):
-    old, new = releases
-    old.migrate()
-    old.run("replay --changed")
-    old.run("broker setup --wait 60")
-    old.run(f"stock receive MAIN {IN_STOCK} {INITIAL_STOCK} --delivery D-1")
-    token = old.run("tokens create shop --scope submit --scope payments").out.strip()
+    old = install(PREVIOUS_RELEASE)
+    new = install()
+    fleet, traffic = start_shop(old, worker_count)
 
-    with ExitStack() as stack:
-        database = stack.enter_context(psycopg.connect(old.dsn, autocommit=True))
-        proxy = stack.enter_context(LoadBalancer(tmp_path).running())
-        fleet = Fleet(stack, proxy, database, worker_count)
-        fleet.start(old, *fleet.commands)
-        traffic = Traffic(Api(proxy.port, token), fleet.has_event)
-        traffic.add_channel("HTTP", traffic.api.submit)
-        traffic.add_channel("KOMBU", stack.enter_context(kombu_producer(broker_url)))
-        traffic.add_channel("CLIENT", stack.enter_context(database_client(old.program)))
-
+    with ExitStack() as clients:
+        traffic.add_channel("CLIENT", clients.enter_context(database_client(old.program)))
         with traffic.running():
             long_backorders = place_backorders(old, traffic, "POT")
             current, other = old, new
@@ -257,24 +336,69 @@ def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
                 check_readable(old)
                 current, other = other, current
                 if number == 0:
-                    traffic.add_channel("LATE", stack.enter_context(database_client(old.program)))
+                    traffic.add_channel("LATE", clients.enter_context(database_client(old.program)))
                 traffic.submit_on_each_channel()
-            supply_backorders(current, long_backorders, "POT")
+            supply_backorders(new, long_backorders, "POT")
 
-        current.await_event("OrderClosed", *traffic.orders)
-        current.await_event("Refunded", *traffic.refunded)
-        current.await_workers()
-        assert current.attention() == set()
-        for name in fleet.commands:
-            fleet.stop(name)
-        check_readable(old)
-        check_everything_happened_once(traffic, simulator, database)
+    finish_and_check(fleet, traffic, simulator, current=new, previous=old)
 
-    on_hand = {row["sku"]: row["on_hand"] for row in current.query("stock show") if row["on_hand"]}
-    assert on_hand == {IN_STOCK: INITIAL_STOCK - len(traffic.orders)}
-    for release in releases:
-        assert release.run("reconcile --json").json() == []
-        release.run("replay --verify")
-    channels = Counter(order.partition("-")[0] for order in traffic.orders)
-    backorders = sum(len(skus) > 1 for skus in traffic.orders.values())
-    print(f"{channels.total()} orders {dict(channels)}, {len(traffic.refunded)} refunds, {backorders} backorders")  # noqa: T201
+
+@pytest.mark.night
+def test_no_submission_fails_during_two_rolling_upgrades_from_0_9_0(install, start_shop, simulator):
+    old = install(RELEASE_0_9_0)
+    intermediate = install(RELEASE_0_10_0)
+    new = install()
+    fleet, traffic = start_shop(old)
+
+    with ExitStack() as old_client, database_client(intermediate.program) as upgraded_client:
+        traffic.add_channel("CLIENT", old_client.enter_context(database_client(old.program)))
+        with traffic.running():
+            long_backorders = place_backorders(old, traffic, "POT")
+            switch(fleet, traffic, old, intermediate, "LID-0")
+            traffic.replace_channel("CLIENT", upgraded_client)
+            old_client.close()
+            old.run("migrate check")  # the team can still go back to 0.9.0
+            switch(fleet, traffic, intermediate, new, "LID-1")
+            supply_backorders(new, long_backorders, "POT")
+
+    finish_and_check(fleet, traffic, simulator, current=new, previous=intermediate)
+
+
+@pytest.mark.night
+def test_the_open_orders_of_0_9_0_finish_once_after_an_upgrade_with_downtime(install, start_shop, simulator):
+    old = install(RELEASE_0_9_0)
+    intermediate = install(RELEASE_0_10_0)
+    new = install()
+    fleet, traffic = start_shop(old)
+
+    with database_client(old.program) as client:
+        traffic.add_channel("CLIENT", client)
+        backorders = place_backorders(old, traffic, "POT")
+        to_refund = traffic.submit("HTTP")
+        old.await_event("OrderClosed", to_refund)
+        check_doctor(new)
+        for worker in fleet.workers:  # each one stops in the middle of a burst
+            for _ in range(5):
+                traffic.submit_on_each_channel()
+            fleet.stop(worker)
+        traffic.refund(to_refund)
+        unstarted = traffic.submit_on_each_channel()
+        old.await_event("OrderPlaced", *unstarted)
+    fleet.stop(*SINGLE_PROCESSES, *APIS)
+    in_broker = traffic.submit("KOMBU")
+    assert old.orders_with("Authorized") & {to_refund, *unstarted} == {to_refund}
+    assert in_broker not in old.orders_with("OrderPlaced")
+    assert old.orders_with("Refunded") == set()
+
+    check_and_migrate(new)
+    for command in ("migrate check", "worker"):
+        old.run(command, code=3)
+    intermediate.run("migrate check")
+    fleet.start(new, *fleet.names)
+    refill(new)
+
+    with database_client(intermediate.program) as client:
+        traffic.replace_channel("CLIENT", client)
+        traffic.submit_on_each_channel()
+    supply_backorders(new, backorders, "POT")
+    finish_and_check(fleet, traffic, simulator, current=new, previous=intermediate)

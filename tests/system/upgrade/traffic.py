@@ -58,17 +58,25 @@ def kombu_producer(url):
         yield lambda order: producer.publish(order, mandatory=True, retry=False)
 
 
-@contextmanager
 def database_client(release):
-    """Start a process with the release's database client, and yield a function that submits an order through it."""
-    command = [sys.executable, "-P", Path(__file__).with_name("database_client.py")]
+    return _application(release, "database_client.py", success="Accepted")
+
+
+def order_producer(release):
+    return _application(release, "order_producer.py", success="{order_id}")
+
+
+@contextmanager
+def _application(release, script, *, success):
+    """Start the script with the release's library, and yield a function that submits an order through it."""
+    command = [sys.executable, "-P", Path(__file__).with_name(script)]
     with subprocess.Popen(
         command, cwd=release.folder, env=release.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
 
         def submit(order):
             print(json.dumps(order), file=process.stdin, flush=True)
-            assert process.stdout.readline() == "Accepted\n", order["order_id"]
+            assert process.stdout.readline().strip() == success.format_map(order), order["order_id"]
 
         try:
             assert process.stdout.readline().startswith(str(release.source)), "the release's client did not start"
@@ -87,21 +95,27 @@ class Traffic:
         self.refunded = []
         self._has_event = has_event
         self._channels = {}
+        self._locks = {}
         self._numbers = count(1)
         self._senders = []
         self._stopping = Event()
 
     def add_channel(self, name, submit):
-        self._channels[name] = (submit, Lock())
+        self._channels[name] = submit
+        self._locks[name] = Lock()
+
+    def replace_channel(self, name, submit):
+        """Return when the channel's previous function is no longer in use."""
+        with self._locks[name]:
+            self._channels[name] = submit
 
     def submit(self, channel, *extra_skus):
         order_id = f"{channel}-{next(self._numbers)}"
         skus = [IN_STOCK, *extra_skus]
         lines = [{"sku": sku, "quantity": 1, "amount": PRICE} for sku in skus]
         order = order_line(0, order_id=order_id, lines=lines, total=PRICE * len(skus), email="customer@example.com")
-        submit, lock = self._channels[channel]
-        with lock:
-            submit(json.loads(order))
+        with self._locks[channel]:
+            self._channels[channel](json.loads(order))
         self.orders[order_id] = skus
         return order_id
 
