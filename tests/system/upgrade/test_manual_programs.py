@@ -1,4 +1,4 @@
-"""The programs in the manuals of 0.6.0 to 0.9.0 give the same results and send the same messages with this checkout."""
+"""The programs in the manuals of 0.6.0 to 0.10.0 give the same results and send the same messages with this checkout."""
 
 import json
 import re
@@ -22,18 +22,26 @@ from tests.system.upgrade.releases import (
     RELEASE_0_7_0,
     RELEASE_0_8_0,
     RELEASE_0_9_0,
+    RELEASE_0_10_0,
     await_event,
     checkout_release,
 )
 
 pytestmark = [pytest.mark.night, pytest.mark.timeout(900)]
 
-RELEASES = {"0.6.0": RELEASE_0_6_0, "0.7.0": RELEASE_0_7_0, "0.8.0": RELEASE_0_8_0, "0.9.0": RELEASE_0_9_0}
+RELEASES = {
+    "0.6.0": RELEASE_0_6_0,
+    "0.7.0": RELEASE_0_7_0,
+    "0.8.0": RELEASE_0_8_0,
+    "0.9.0": RELEASE_0_9_0,
+    "0.10.0": RELEASE_0_10_0,
+}
 CLIENT_OUTPUT = {
     "0.6.0": ["placed []", "10", "applied", "SHOP-1 OTHER", "held"],
     "0.7.0": ["placed []", "10", "applied", "placed OTHER", "('in_review', None)"],
     "0.8.0": ["placed []", "10", "applied", "placed OTHER", "('in_review', None)"],
     "0.9.0": ["placed []", "10", "applied", "placed OTHER", "('in_review', None)"],
+    "0.10.0": ["placed []", "10", "applied", "placed OTHER", "('in_review', None)"],
 }
 CHECKOUT = """
 import os, psycopg, orderwright.outbox
@@ -97,7 +105,13 @@ REWORDED_IN_0_9_0 = {
     "invoice-notify": ("6.00 paid by Invoice", "6.00 payable with the rest of the order"),
     "invoice-cancel": ("The price has fallen", "The order is cancelled"),
 }
-EMAIL_CHANGES = {"0.6.0": CHANGED_AMOUNTS | REWORDED_IN_0_7_0, "0.7.0": EDITS_WITHOUT_NOTIFY, "0.8.0": {}, "0.9.0": {}}
+EMAIL_CHANGES = {
+    "0.6.0": CHANGED_AMOUNTS | REWORDED_IN_0_7_0,
+    "0.7.0": EDITS_WITHOUT_NOTIFY,
+    "0.8.0": {},
+    "0.9.0": {},
+    "0.10.0": {},
+}
 
 
 def write_programs(version, source, directory):
@@ -197,13 +211,22 @@ def test_the_commands_send_the_same_emails(version, recordings):
     assert email_changes(recordings[version], recordings["checkout"]) == EMAIL_CHANGES[version]
 
 
+def without_actor(event):
+    """Remove the only field that was added after 0.10.0. Every order and payment webhook must have it."""
+    data = dict(event["data"])
+    if event["type"].startswith(("order.", "payment.")):
+        del data["actor"]
+    return event | {"data": data}
+
+
 @pytest.mark.parametrize("version", RELEASES)
 def test_the_commands_send_the_same_webhooks(version, recordings):
     old = recordings[version]
     new = recordings["checkout"]
+    new_webhooks = {key: [without_actor(event) for event in events] for key, events in new.webhooks.items()}
 
     assert [event["type"] for event in old.webhooks["card-refund", REFUND]] == ["payment.refunded"]
-    assert new.webhooks == old.webhooks
+    assert new_webhooks == old.webhooks
     assert new.stock == old.stock
 
 
