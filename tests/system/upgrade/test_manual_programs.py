@@ -87,6 +87,15 @@ CHANGED_AMOUNTS = {
 # "Staff are asked whether a lowered invoice was paid only if the answer can change what is owed."
 LOWERED_INVOICES = ("invoice-remove", "invoice-return", "invoice-write-off")
 
+# The type `payment.owed` was added after 0.10.0, and an endpoint that subscribes to `*` receives it.
+ANNOUNCED_DEBTS = {
+    ("prepaid-refund", REFUND): [500],
+    ("prepaid-refund", REPAY): [0],
+    ("invoice-paid", REFUND): [500],
+    ("invoice-paid", REPAY): [0],
+    ("cash-return", RECEIVE): [1390],
+}
+
 REPAYMENT_NOTE = [
     "- The refund may take a few days to appear on your statement.",
     "+ If you have any questions about this refund, please reply to this email.",
@@ -223,10 +232,18 @@ def without_actor(event):
 def test_the_commands_send_the_same_webhooks(version, recordings):
     old = recordings[version]
     new = recordings["checkout"]
-    new_webhooks = {key: [without_actor(event) for event in events] for key, events in new.webhooks.items()}
+    new_webhooks = {}
+    debts = {}
+    for key, events in new.webhooks.items():
+        for event in events:
+            if event["type"] == "payment.owed":
+                debts.setdefault(key, []).append(event["data"]["amount"])
+            else:
+                new_webhooks.setdefault(key, []).append(without_actor(event))
 
     assert [event["type"] for event in old.webhooks["card-refund", REFUND]] == ["payment.refunded"]
     assert new_webhooks == old.webhooks
+    assert debts == ANNOUNCED_DEBTS
     assert new.stock == old.stock
 
 
