@@ -240,7 +240,8 @@ def _refuse_if_repaid(view: OrderView, earlier: OrderView, amount: int) -> None:
     account = outside_account(view)
     kept = kept_debts(view, "outside") - kept_debts(earlier, "outside")
     if kept and amount > account.owed_to_customer:
-        raise CommandRefused(Text("the shop has kept ", view.money(kept), " of this payment, so it cannot be reversed"))
+        remedy = "if the real payment has arrived, first record that as an overpayment"
+        raise CommandRefused(Text("the shop has kept ", view.money(kept), f" of this payment; {remedy}"))
     repaid = account.returned - outside_account(earlier).returned
     if repaid > 0 and amount > account.owed_to_customer:
         raise CommandRefused(

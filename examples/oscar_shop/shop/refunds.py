@@ -38,8 +38,7 @@ def take_next_step(number, owed):
     planned = order.refunds.filter(state="planned").first()
     paid = order.refunds.filter(state="paid").first()
     if planned and paid:  # for example, staff have refunded by hand while the provider's API was down
-        advice = f"Delete refund {planned.key} if the provider has not paid it, or else set its state to paid."
-        order.notes.get_or_create(message=f"Refunds are paused. {advice}")
+        order.notes.get_or_create(message=f"Refunds are paused, because refund {planned.key} may repeat another.")
         return False
     if planned:
         return pay(order, planned)

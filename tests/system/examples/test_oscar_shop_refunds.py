@@ -50,6 +50,10 @@ def await_paused_refunds(shop, number):
     wait(lambda: shop.query(notes, number))
 
 
+def is_owed(delivery):
+    return delivery["body"]["type"] == "payment.owed"
+
+
 def oscar_cancels_and_keeps_the_shipping_fee(shop, number):
     shop.cancel(number)
     wait(lambda: shop.query(OSCAR_EVENT, number, "By api:storefront"))
@@ -187,8 +191,10 @@ def staff_refund_by_hand_after_the_provider_failed(shop, number):
     shop.refund_at_provider(number, 555)
     shop.payment_event(number, "already-refunded", "5.55")
     await_paused_refunds(shop, number)
-    shop.query("DELETE FROM shop_refund WHERE key = %s RETURNING 1", number)
     shop.staff(f"payments refund {number} --amount 5.55")
+    [owed] = wait(lambda: [each for each in shop.webhooks(f"--order {number} --state delivered") if is_owed(each)])
+    shop.query("DELETE FROM shop_refund WHERE key = %s RETURNING 1", number)
+    shop.staff(f"webhooks resend {owed['id']}")
     return 555
 
 
