@@ -254,6 +254,23 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
     assert verify(database) == []
 
 
+def test_a_partition_stays_stopped_if_it_caught_up_in_the_same_transaction(database: str) -> None:
+    history = generate_history(71, 200).appended
+    partition(database, 2, ["order_summary"])
+    stopped = partition_of("order.1", 2)
+    store_events(database, history[:100])
+    table, holder, held = acquire_leases(database, f"order_summary/{1 - stopped}")
+    projector = PostgresProjector(database, ["order_summary"])
+    projector.advance(held)
+    table.unregister(holder)
+    store_events(database, history[100:])
+    position = insert_unknown_event(database, "order-order.1")
+    projector.advance()
+    projector.close()
+    line = status(database)[0]
+    assert (line.state, line.positions[stopped]) == ("stopped", position - 1)
+
+
 def test_a_rebuild_brings_all_partitions_to_one_position(database: str) -> None:
     partition(database, 4)
     store_events(database, generate_history(72, 200).appended)
