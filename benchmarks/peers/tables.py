@@ -50,7 +50,8 @@ def _lone(rounds: Rounds) -> list[str]:
 
 
 def _crash(rounds: Rounds) -> list[str]:
-    return [
+    calls = [
         f"{median_of(rounds, figure)} ({median_of(rounds, f'{figure}_money_goods')})"
         for figure in ("repeated", "unrecorded")
     ]
+    return [median_of(rounds, "open_orders"), *calls, median_of(rounds, "lookups")]

@@ -8,6 +8,7 @@ from benchmarks.chart import AXIS_WIDTH, AXIS_X, PICTURE, RESULTS, TABLES, Bar, 
 from benchmarks.manual_tables import BENCHMARKS
 from benchmarks.peers.tables import LABELS, THROUGHPUT_CASES
 from benchmarks.saved_results import SavedResults, load_results
+from tests.kit.paths import ROOT
 
 PANEL = Panel(title="Rate", note="", groups={"case": [Bar("Orderwright", [40, 50, 100]), Bar("Peer", [10, 25, 20])]})
 
@@ -27,6 +28,7 @@ def test_the_tables_of_the_peers_give_medians_and_the_ratio_within_rounds() -> N
     rates = {"orderwright": (40, 50, 100), "dbos-steps": (10, 25, 20)}
     throughput = {name: [{"orders_per_s": rate, **costs} for rate in rates[name]] for name in rates}
     crash = {"repeated": 9, "repeated_money_goods": 2, "unrecorded": 7, "unrecorded_money_goods": 1}
+    crash |= {"open_orders": 20, "lookups": 3}
     cases = dict.fromkeys(THROUGHPUT_CASES, throughput) | {
         "lone": {name: [{"payment_ms": 7.44, "statements": 30}] for name in LABELS},
         "crash": {name: [crash] for name in LABELS},
@@ -35,7 +37,14 @@ def test_the_tables_of_the_peers_give_medians_and_the_ratio_within_rounds() -> N
     page = TABLES["peers.json"](SavedResults(machine=[], versions={}, cases=cases))[BENCHMARKS]
 
     assert "| 1 client | DBOS, steps | 20 | 4.00 | 8.0 | 300+90 |\n" in page
-    assert "| DBOS, steps | 7.4 | 30 | 9 (2) | 7 (1) |\n" in page
+    assert "| DBOS, steps | 7.4 | 30 | 20 | 9 (2) | 7 (1) | 3 |\n" in page
+
+
+def test_the_readme_repeats_the_ratios_of_the_manual() -> None:
+    measured = re.findall(r"(?m)^\| 8 clients \| \w+, .*? \| \d+ \| ([\d.]+) ", BENCHMARKS.read_text(encoding="utf-8"))
+    performance = (ROOT / "README.md").read_text(encoding="utf-8").partition("## Performance")[2]
+
+    assert re.findall(r"\| (\d[\d.]*) ", performance) == [f"{float(ratio):.1f}" for ratio in measured]
 
 
 def test_bars_start_at_zero_and_end_at_the_median() -> None:
