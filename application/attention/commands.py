@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
+
+from msgspec.structs import replace
 
 from orderwright.application.attention.sources import SOURCES
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
@@ -113,12 +114,12 @@ class SettleMoneyOwed(OrderCommand):
             raise TypeError(f"{item.key} is listed as money owed without a source")
         # The advice also has staff settle a debt that a shop or the provider has paid, or that was never due.
         is_repaid = item.debt == "outside" and payer.repayments(view).is_by_staff
-        settled = partial(MoneyOwedSettled, debt=item.debt, by=context.actor, at=context.now)
+        settled = MoneyOwedSettled(debt=item.debt, amount=paid, by=context.actor, note=note, at=context.now)
         events = []
         if paid.amount:
-            events.append(settled(amount=paid, note=note, notify=is_repaid, is_partial=rest.amount > 0))
+            events.append(replace(settled, notify=is_repaid, is_partial=rest.amount > 0))
         if rest.amount and self.keep_rest:
-            events.append(settled(amount=rest, note="" if events else note, is_kept=True))
+            events.append(replace(settled, amount=rest, note="" if events else note, is_kept=True))
         return on_process(view, *events)
 
     def effect(self, change: Transition) -> Effect:
