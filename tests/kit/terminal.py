@@ -2,7 +2,7 @@
 
 import os
 import re
-import select
+import selectors
 import subprocess
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -54,7 +54,9 @@ def answer_prompts(
 
 def _read(controller: int) -> bytes:
     """Return the next output, or nothing after a timeout or when the program has closed the terminal."""
-    readable, _, _ = select.select([controller], [], [], TIMEOUT_S)
+    with selectors.DefaultSelector() as selector:  # `select.select` fails for file descriptors above 1023
+        selector.register(controller, selectors.EVENT_READ)
+        readable = selector.select(TIMEOUT_S)
     try:
         return os.read(controller, 65_536) if readable else b""
     except OSError:
