@@ -50,8 +50,9 @@ def await_paused_refunds(shop, number):
     wait(lambda: shop.query(notes, number))
 
 
-def is_owed(delivery):
-    return delivery["body"]["type"] == "payment.owed"
+def delivered_debts(shop, number):
+    deliveries = shop.webhooks(f"--order {number} --state delivered")
+    return [delivery for delivery in deliveries if delivery["body"]["type"] == "payment.owed"]
 
 
 def oscar_cancels_and_keeps_the_shipping_fee(shop, number):
@@ -192,9 +193,9 @@ def staff_refund_by_hand_after_the_provider_failed(shop, number):
     shop.payment_event(number, "already-refunded", "5.55")
     await_paused_refunds(shop, number)
     shop.staff(f"payments refund {number} --amount 5.55")
-    [owed] = wait(lambda: [each for each in shop.webhooks(f"--order {number} --state delivered") if is_owed(each)])
+    wait(lambda: delivered_debts(shop, number))
     shop.query("DELETE FROM shop_refund WHERE key = %s RETURNING 1", number)
-    shop.staff(f"webhooks resend {owed['id']}")
+    shop.staff(f"webhooks resend {delivered_debts(shop, number)[0]['id']}")
     return 555
 
 
