@@ -5,7 +5,7 @@ import pytest
 from tests.faults.simulation.mutations import MUTATIONS, find_failure, targeted_scenario
 from tests.faults.simulation.run import simulate
 
-MAX_SEEDS = 40
+MAX_SEEDS = 150  # only about one seed in 30 finds the missing fencing
 
 
 @pytest.mark.parametrize("name", MUTATIONS)
