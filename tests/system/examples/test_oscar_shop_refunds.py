@@ -283,6 +283,19 @@ def test_the_shop_pays_for_an_edit_but_leaves_store_credit_to_staff(shop):
     assert [item.amount for item in shop.client.list_attention_items(number)] == [500]
 
 
+@pytest.mark.night
+def test_the_shop_does_not_pay_an_item_again_whose_repayment_orderwright_has_lost(shop):
+    number = shop.buy_three("CUP-BLUE")
+    recorded = "SELECT number, id, 555, 'outside-555', false, 'recorded' FROM order_order WHERE number = %s"
+    shop.query(
+        f"INSERT INTO shop_refund (key, order_id, amount, item, keep_rest, state) {recorded} RETURNING 1", number
+    )
+    ship(shop, number)
+    shop.staff(f"payments refund {number} --amount 5.55")
+    await_paused_refunds(shop, number)
+    assert not shop.at_provider(number, "refund")
+
+
 def run_cases(shop, cases, *, during_outage):
     expected = {}
     for case in cases:
