@@ -14,7 +14,7 @@ _REQUESTS: dict[type, type] = {
     payment.Refunded: payment.RefundPromised,
     payment.RefundBounced: payment.RefundPromised,
 }
-"""The events that a worker may store on somebody's behalf, each with the event that records the request."""
+"""The events that a worker may store after a request, each with the event that records the request."""
 
 
 def actor_of(recorded: RecordedEvent, history: Sequence[RecordedEvent]) -> str:

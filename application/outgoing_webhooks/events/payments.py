@@ -29,7 +29,7 @@ class MoneyOwed(ActorPayload, frozen=True):
     """`amount` is all that is still open, in minor units, and `item` is the key for `settle-money-owed`.
 
     If nothing is owed any longer, they are 0 and null. **With `needs_review`, repay nothing automatically**: the amount
-    may be too high, or somebody else may be repaying it. The order's needs-attention item tells staff what to do.
+    may be too high, or staff or a shop may be repaying it. The order's needs-attention item tells staff what to do.
     """
 
     amount: int
