@@ -619,6 +619,8 @@ def _shortfall(view: OrderView, gateway: GatewayAccount) -> int:
     rejected = payment.returned_credit(currency)
     unintended += max(0, min(rejected, rejected + repaid_debts(view) - payment.captured_externally(currency)))
     missing = max(values.value_handed_over(view).amount - gateway.funds, -gateway.held) - _settled_but_unpaid(view)
+    # `held` treats kept money as repaid. But if a lost dispute returns a kept fee, the customer gets it only once.
+    missing -= kept_debts(view, "overpayment", "external_refund")
     return max(0, min(unintended, missing))
 
 

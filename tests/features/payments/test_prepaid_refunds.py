@@ -32,13 +32,13 @@ def shop(request):
         yield shop
 
 
-def submit(shop, kind="prepaid", *, gift_card=0, digital=""):
+def submit(shop, kind="prepaid", *, gift_card=0, digital="", excess=0):
     """Order a cup, which is in stock, and a pot and a lid, which are not. Return the payment."""
     lines = tuple(
         OrderLine(number=number, sku=sku, quantity=1, amount=amount, digital=sku == digital)
         for number, (sku, amount) in enumerate(PRICES.items(), 1)
     )
-    token = shop.provider.token(kind, TOTAL - gift_card) if gift_card < TOTAL else ""
+    token = shop.provider.token(kind, TOTAL - gift_card + excess) if gift_card < TOTAL else ""
     settled = (SettledElsewhere(by="Gift card", amount=gift_card),) if gift_card else ()
     shop.submit(lines=lines, shipping=eur(SHIPPING), total=eur(TOTAL), payment_token=token, settled=settled)
     return token
@@ -350,6 +350,53 @@ def test_the_refund_of_a_return_does_not_hide_an_overpayment(shop):
     shop.ship()
     shop.take_back("o1", {2: 1})
     assert shop.items() == ["overpayment-600"]
+
+
+@pytest.mark.parametrize("repaid", [0, 200])
+@pytest.mark.parametrize(
+    ("change", "refunded"),
+    [(None, 0), (CANCEL_POT, 3000), (c.EditOrder("o1", remove={2: 1}), 3000), (c.CancelOrder("o1"), TOTAL)],
+    ids=["no change", "partial cancellation", "edit", "cancellation"],
+)
+def test_an_overpayment_that_the_shop_keeps_is_never_refunded(shop, repaid, change, refunded):
+    submit(shop, excess=600)
+    shop.release()
+    shop.do(c.SettleMoneyOwed("o1", item="overpayment-600", amount=repaid, keep_rest=True, note="a fee"))
+    assert shop.items() == []
+    if change:
+        shop.do(change)
+    assert finish(shop) == TOTAL + 600 - refunded
+    money = balance(shop.view("o1"))
+    assert (money.paid, money.returned, money.owed) == (TOTAL + 600, repaid + refunded, 0)
+    assert shop.items() == []
+
+
+@pytest.mark.parametrize(("keep_rest", "refunded"), [(True, []), (False, [490])])
+def test_a_won_dispute_refunds_only_what_is_neither_repaid_nor_kept(keep_rest, refunded):
+    with stripe_shop() as shop:
+        dispute = shop.stripe.dispute(submit(shop))
+        shop.do(SyncPayment("o1"))
+        shop.do(c.CancelOrder("o1"))
+        shop.do(c.SettleMoneyOwed("o1", item=f"overpayment-{TOTAL}", amount=11_000, keep_rest=keep_rest, note="paid"))
+        shop.stripe.set_status(dispute, "won")
+        shop.do(SyncPayment("o1"))
+        assert refunds(shop) == refunded
+        money = balance(shop.view("o1"))
+        assert (money.returned, money.owed, shop.items()) == (11_000 + sum(refunded), 0, [])
+
+
+@pytest.mark.parametrize(("repaid", "items"), [(0, []), (11_000, ["shortfall-11000"])])
+def test_a_lost_dispute_returns_only_the_repaid_money_twice_and_not_the_kept_money(repaid, items):
+    with stripe_shop() as shop:
+        dispute = shop.stripe.dispute(submit(shop))
+        shop.do(SyncPayment("o1"))
+        shop.do(c.CancelOrder("o1"))
+        shop.do(c.SettleMoneyOwed("o1", item=f"overpayment-{TOTAL}", amount=repaid, keep_rest=True, note="a fee"))
+        shop.stripe.set_status(dispute, "lost")
+        shop.do(SyncPayment("o1"))
+        money = balance(shop.view("o1"))
+        assert (money.returned, money.owed, refunds(shop)) == (TOTAL + repaid, 0, [])
+        assert shop.items() == items
 
 
 def test_a_cancellation_frees_the_gateway_first_and_then_the_gift_card(shop):
