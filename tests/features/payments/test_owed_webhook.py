@@ -1,11 +1,13 @@
 """What webhooks tell a storefront that takes its own payments: how much it owes, and who caused that."""
 
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
 from orderwright import commands as c
 from orderwright.application.outgoing_webhooks import debt_changes
+from orderwright.domain.outside import PaymentDeclined, RiskVerdict
 from tests.kit.shop.shop import Shop
 from tests.kit.shop.storefront import TOTAL, place_paid_order, webhooks
 
@@ -24,6 +26,10 @@ def act(shop, actor, command):
 
 def owed(shop, *fields):
     return [tuple(data[field] for field in fields) for _, data in webhooks(shop, "payment.owed")]
+
+
+def cancellations(shop):
+    return [(data["reason"], data["actor"]) for _, data in webhooks(shop, "order.cancelled")]
 
 
 def test_each_change_states_the_whole_open_amount_and_its_item(shop):
@@ -99,6 +105,51 @@ def test_a_change_names_its_requester_but_no_person(shop, stored, sent):
     assert actors == {("order.held", sent), ("order.edited", sent), ("order.cancelled", sent)}
     assert owed(shop, "amount", "actor") == [(1111, sent), (TOTAL, sent)]
     assert [data["actor"] for _, data in webhooks(shop, "order.closed")] == ["orderwright"]
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "sent"), [("web:ada", "api:storefront", "api:storefront"), ("api:storefront", "web:ada", "staff")]
+)
+def test_merged_cancellations_name_the_last_requester(shop, first, last, sent):
+    place_paid_order(shop)
+    with shop.delaying("o1"):
+        act(shop, first, c.CancelOrder("o1", lines={1: 1}))
+        act(shop, last, c.CancelOrder("o1", lines={1: 1}))
+    assert cancellations(shop) == [("customer", sent)]
+    assert owed(shop, "amount", "actor") == [(2222, sent)]
+
+
+def test_orderwright_is_the_actor_if_the_risk_service_rejects_the_order(shop):
+    shop.world.services.risk.assess = lambda _request: RiskVerdict(decision="reject", score=99)
+    place_paid_order(shop)
+    assert cancellations(shop) == [("fraud", "orderwright")]
+    assert owed(shop, "amount", "actor") == [(TOTAL, "orderwright")]
+
+
+@pytest.mark.parametrize("hard", [True, False])
+def test_orderwright_is_the_actor_if_a_declined_payment_cancels_the_order(shop, hard):
+    shop.world.services.payments.authorize = lambda _request: PaymentDeclined(code="card_declined", hard=hard)
+    shop.order({"sku": "cup", "quantity": 1, "amount": 1000})
+    shop.advance(days=4)
+    assert cancellations(shop) == [("declined", "orderwright")]
+
+
+def test_orderwright_is_the_actor_if_a_hold_expires_whoever_placed_it(shop):
+    place_paid_order(shop)
+    act(shop, "api:storefront", c.CancelOrder("o1", lines={1: 1}))
+    act(shop, "api:storefront", c.HoldOrder("o1", until=shop.store.now() + timedelta(hours=1)))
+    shop.advance(hours=1)
+    assert cancellations(shop) == [("customer", "api:storefront"), ("expired", "orderwright")]
+    assert owed(shop, "amount", "actor") == [(1111, "api:storefront"), (TOTAL, "orderwright")]
+
+
+@pytest.mark.parametrize("shipping_policy", ["ship-partial", "cancel-remainder"])
+def test_orderwright_is_the_actor_if_missing_stock_cancels_the_rest_of_an_order(shop, shipping_policy):
+    with shop.delaying("o1"):
+        shop.order({"sku": "pot", "quantity": 2, "amount": 2000}, shipping_policy=shipping_policy)
+        act(shop, "api:storefront", c.CancelOrder("o1", lines={1: 1}))
+    shop.advance(days=31)
+    assert cancellations(shop) == [("customer", "api:storefront"), ("inventory", "orderwright")]
 
 
 def test_an_order_whose_debt_cannot_be_calculated_stops_no_other_webhook(shop, monkeypatch):
