@@ -19,6 +19,7 @@ import psycopg
 from orderwright import Client, NotFound
 from tests.kit.docs.page import run
 from tests.kit.paths import ROOT
+from tests.kit.postgres.backups import GUIDE, run_script
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
@@ -97,6 +98,20 @@ class OscarShop(ExitStack):
 
     def kill_orderwright(self):
         self._orderwright.stop(signal.SIGKILL)
+
+    def back_up_orderwright(self):
+        url = self._program.environment["DATABASE_URL"]
+        run_script(GUIDE.shell_blocks_under("Dump")[0], self.folder, DATABASE_URL=url)
+
+    def restore_orderwright(self, server):
+        """Replace Orderwright's database with the backup, as the manual says. Orderwright stays stopped."""
+        self.kill_orderwright()
+        url = self.enter_context(server.empty_database())
+        run_script(GUIDE.shell_blocks_under("Restore a dump")[0], self.folder, DATABASE_URL=url)
+        self._program.environment["DATABASE_URL"] = url
+        self.staff("migrate up")
+        self.staff("recover --yes")
+        self.staff("broker setup --take-over")
 
     def staff(self, command, code=0):
         """Run a command of Orderwright's CLI."""

@@ -296,6 +296,41 @@ def test_the_shop_does_not_pay_an_item_again_whose_repayment_orderwright_has_los
     assert not shop.at_provider(number, "refund")
 
 
+@pytest.mark.night
+def test_the_steps_after_a_restore_pay_each_amount_once(shop, postgres_server):
+    refunded, cancelled = shop.buy_three("CUP-BLUE"), shop.buy_three("CUP-BLUE")
+    ship(shop, refunded)
+    shop.staff(f"payments refund {refunded} --amount 1.00")
+    await_repaid(shop, refunded, 100)
+
+    # The backup has that repayment, and two debts without theirs. It lacks the refund of 2.00 altogether.
+    shop.kill_oscar()
+    shop.staff(f"payments refund {refunded} --amount 5.55")
+    shop.staff(f"orders cancel {cancelled} --reason customer --wait")
+    shop.back_up_orderwright()
+    shop.start_oscar()
+    await_repaid(shop, cancelled, 3885)
+    await_repaid(shop, refunded, 655)
+    shop.staff(f"payments refund {refunded} --amount 2.00")
+    await_repaid(shop, refunded, 855)
+    wait(lambda: not shop.query("SELECT FROM shop_refund WHERE state <> 'recorded'"))
+
+    shop.restore_orderwright(postgres_server)
+    shop.staff("webhooks disable 1")
+    shop.start_orderwright()
+    shop.staff(f"payments refund {refunded} --amount 2.00")
+    shop.staff(f"payments refund {refunded} --amount 3.00")  # the only refund that is new
+    assert [item.amount for item in shop.client.list_attention_items(refunded)] == [555 + 200 + 300]
+    shop.manage("shell", "--command", RECORD_AGAIN)
+    shop.staff("webhooks enable 1")
+
+    await_repaid(shop, refunded, 1155)
+    await_repaid(shop, cancelled, 3885)
+    wait(lambda: not shop.webhooks("--state pending"))
+    assert [shop.at_provider(number, "refund") for number in (refunded, cancelled)] == [1155, 3885]
+    assert [shop.client.list_attention_items(number) for number in (refunded, cancelled)] == [(), ()]
+
+
 def run_cases(shop, cases, *, during_outage):
     expected = {}
     for case in cases:
@@ -361,3 +396,12 @@ OSCAR_UNITS = """
 OSCAR_EVENT = (
     "SELECT FROM order_shippingevent e JOIN order_order o ON o.id = order_id WHERE number = %s AND e.notes ~ %s"
 )
+RECORD_AGAIN = """
+from oscar.apps.payment.models import Transaction
+from shop import models, refunds
+
+for payment in Transaction.objects.filter(txn_type=Transaction.REFUND).order_by("pk"):
+    models.Refund.objects.filter(key=payment.reference).update(state="paid")
+    refunds.process(payment.source.order.number)
+"""
+"""Repeat the page's steps 5 and 6 for each refund, oldest first."""
