@@ -7,8 +7,12 @@ import pytest
 
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.testing.fixtures import orderwright_pipeline  # noqa: F401
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from tests.kit.fixtures.dashboard import make_dashboard  # noqa: F401
+from tests.kit.fixtures.shops import orderwright_server, orderwright_template  # noqa: F401
 from tests.kit.web.browser import Browser
+from tests.kit.web.staff import Staff
 
 
 @pytest.fixture
@@ -27,3 +31,16 @@ def dashboard(make_dashboard: Callable[..., Any]) -> Any:  # noqa: F811
 def admin(dashboard: Any) -> Browser:
     """A local client with admin access through the startup key."""
     return Browser(dashboard).open_startup_link(dashboard)
+
+
+@pytest.fixture
+def orderwright_settings() -> dict[str, object]:
+    return {"warehouse_service": "manual"}
+
+
+@pytest.fixture
+def staff(orderwright_pipeline: Any) -> Iterator[Staff]:  # noqa: F811
+    """An admin on the dashboard of the public test pipeline."""
+    with Runtime(load()[0]) as runtime:
+        dashboard = Dashboard(runtime)
+        yield Staff(orderwright_pipeline, Browser(dashboard).open_startup_link(dashboard))

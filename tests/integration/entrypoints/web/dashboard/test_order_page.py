@@ -19,16 +19,14 @@ from orderwright.domain.process.core.events import RecoveryChecked
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
-from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.entrypoints.web.dashboard.formatting import day
 from orderwright.entrypoints.web.dashboard.order_list import TABS
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.projections.order_list import statements
 from orderwright.models import BundleComponent
 from tests.kit.orders import order_document
-from tests.kit.web.browser import Browser, ParsedPage
-from tests.kit.web.staff import MACHINERY, Staff, text
+from tests.kit.web.browser import ParsedPage
+from tests.kit.web.staff import MACHINERY, text
 
 CUP = {"sku": "CUP", "quantity": 2, "amount": 2000, "name": "Cup"}
 POT = {"sku": "POT", "quantity": 1, "amount": 3000, "name": "Teapot"}
@@ -50,24 +48,6 @@ JOIN (VALUES
     (0.002, 0.95, 'paid', 'delivered', 'closed'), (0.95, 0.99, 'paid', 'fulfilled', 'handed_over'),
     (0.99, 1, 'authorized', 'unfulfilled', 'labelled')
 ) AS share (low, high, payment, fulfillment, stage) ON n > low * %(orders)s AND n <= high * %(orders)s"""
-
-
-@pytest.fixture(scope="session")
-def orderwright_server(postgres_server):
-    return postgres_server.dsn
-
-
-@pytest.fixture
-def orderwright_settings():
-    return {"warehouse_service": "manual"}
-
-
-@pytest.fixture
-def staff(request):
-    pipeline = request.getfixturevalue("orderwright_pipeline")
-    with Runtime(load()[0]) as runtime:
-        dashboard = Dashboard(runtime)
-        yield Staff(pipeline, Browser(dashboard).open_startup_link(dashboard))
 
 
 def test_units_of_an_uncharged_order_are_cancelled_from_a_hint_and_leave_the_total(staff):

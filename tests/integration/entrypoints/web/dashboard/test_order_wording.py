@@ -2,36 +2,11 @@
 
 import re
 
-import pytest
-
 from orderwright import commands as c
-from orderwright.application.settings.loader import load
 from orderwright.domain.order import HoldReason
-from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
-from orderwright.entrypoints.web.dashboard.app import Dashboard
-from tests.kit.web.browser import Browser
-from tests.kit.web.staff import Staff, text
+from tests.kit.web.staff import text
 
 CUP = {"sku": "CUP", "quantity": 2, "amount": 2000, "name": "Cup"}
-
-
-@pytest.fixture(scope="session")
-def orderwright_server(postgres_server):
-    return postgres_server.dsn
-
-
-@pytest.fixture
-def orderwright_settings():
-    return {"warehouse_service": "manual"}
-
-
-@pytest.fixture
-def staff(request):
-    pipeline = request.getfixturevalue("orderwright_pipeline")
-    with Runtime(load()[0]) as runtime:
-        dashboard = Dashboard(runtime)
-        yield Staff(pipeline, Browser(dashboard).open_startup_link(dashboard))
 
 
 def test_messages_and_pages_name_holds_in_words_while_the_api_keeps_their_names(staff):

@@ -9,15 +9,13 @@ from orderwright import commands as c
 from orderwright.application.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import record_payments
-from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.infrastructure.postgres.alerts import read_daily_stats
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.throttling import AlertEmail, AlertState
 from tests.kit.postgres.backups import execute
-from tests.kit.web.browser import Browser, ParsedPage
-from tests.kit.web.staff import Staff, text
+from tests.kit.web.browser import ParsedPage
+from tests.kit.web.staff import text
 
 CUP = {"sku": "CUP", "quantity": 2, "amount": 2000, "name": "Cup"}
 INVOICE = [{"by": "Invoice", "amount": 2499, "paid_later": True}]
@@ -25,28 +23,14 @@ UNPAID = "/orders?awaits_payment=1"
 FORM = "/record-payments"
 
 
-@pytest.fixture(scope="session")
-def orderwright_server(postgres_server):
-    return postgres_server.dsn
-
-
 @pytest.fixture
-def orderwright_settings():
-    return {"warehouse_service": "manual"}
-
-
-@pytest.fixture
-def shop(request):
+def shop(staff):
     """Has an invoice, an order that waits for a transfer, an invoice in yen, and an order that is paid by card."""
-    pipeline = request.getfixturevalue("orderwright_pipeline")
-    with Runtime(load()[0]) as runtime:
-        dashboard = Dashboard(runtime)
-        shop = Staff(pipeline, Browser(dashboard).open_startup_link(dashboard))
-        shop.order("o1", CUP, settled=INVOICE)
-        shop.order("o/2", CUP, settled=INVOICE, wait_for_payment=True)
-        shop.order("o3", CUP, settled=INVOICE, currency="JPY")
-        shop.order("o4", CUP)
-        yield shop
+    staff.order("o1", CUP, settled=INVOICE)
+    staff.order("o/2", CUP, settled=INVOICE, wait_for_payment=True)
+    staff.order("o3", CUP, settled=INVOICE, currency="JPY")
+    staff.order("o4", CUP)
+    return staff
 
 
 def review(shop, *order_ids, path=UNPAID, **amounts):
