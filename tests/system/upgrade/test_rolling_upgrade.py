@@ -1,13 +1,13 @@
 """Follow the manual's rolling upgrade while orders arrive, go back in the same way, and follow both routes from 0.9.0.
 
-The installation has a hosted database with separate roles, RabbitMQ, two API processes behind Caddy and a custom
-projection. The short form only upgrades. The full form upgrades, goes back and upgrades again.
+The installation has a hosted database with separate roles, RabbitMQ, two API processes behind Caddy, a custom
+projection and a webhook endpoint. The short form only upgrades. The full form upgrades, goes back and upgrades again.
 Run pytest with `-rP` to see the numbers of orders and refunds.
 """
 
 import shutil
-from collections import Counter
-from contextlib import ExitStack
+from collections import Counter, defaultdict
+from contextlib import ExitStack, closing
 from functools import partial
 from itertools import count
 
@@ -15,9 +15,11 @@ import psycopg
 import pytest
 
 from tests.kit.docs.page import Page
+from tests.kit.postgres import backups
 from tests.kit.program import Program
 from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.selection import new_rabbitmq
+from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 from tests.system.upgrade import unreadable
 from tests.system.upgrade.installation import Installation
@@ -45,7 +47,7 @@ pytestmark = [
 
 GUIDE = Page("docs/operations/upgrade.md")
 INITIAL_STOCK = 100_000
-SINGLE_PROCESSES = ("relay", "projector", "intake", "dlq-consumer")
+SINGLE_PROCESSES = ("relay", "projector", "intake", "dlq-consumer", "webhook-sender")
 APIS = {"api-on-a-new-port": "first", "api-on-the-same-port": "second"}
 """Each API process's upstream in the load balancer. The name says where its successor listens."""
 IGNORED_CHECKS = {"migrations", "fsync", "synchronous_commit", "full_page_writes"}
@@ -68,6 +70,12 @@ def broker_url(tmp_path_factory):
 
 
 @pytest.fixture
+def receiver():
+    with closing(WebhookReceiver()) as receiver:
+        yield receiver.listen()
+
+
+@pytest.fixture
 def install(empty_database, login, broker_url, simulator, tmp_path):
     """A function that returns a release, or this checkout. All have the same settings and custom projection."""
     environment = {
@@ -75,6 +83,7 @@ def install(empty_database, login, broker_url, simulator, tmp_path):
         "ORDERWRIGHT_BROKER_URL": broker_url,
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
         "ORDERWRIGHT_PROJECTIONS": "daily_revenue:DailyRevenue",
+        "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1",
     }
 
     def install(commit=None):
@@ -90,7 +99,7 @@ def install(empty_database, login, broker_url, simulator, tmp_path):
 
 
 @pytest.fixture
-def start_shop(empty_database, broker_url, tmp_path):
+def start_shop(empty_database, broker_url, receiver, tmp_path):
     """A function that starts a release's processes, and returns them with the channels that need no database client."""
 
     def start_shop(release, worker_count=2):
@@ -99,6 +108,9 @@ def start_shop(empty_database, broker_url, tmp_path):
         release.run("broker setup --wait 60")
         release.run(f"stock receive MAIN {IN_STOCK} {INITIAL_STOCK} --delivery D-1")
         token = release.run("tokens create shop --scope submit --scope payments").out.strip()
+        receiver.secret = release.query(f"webhooks add {receiver.url} --event parcel.shipped --event order.closed")[
+            "secret"
+        ]
         fleet = Fleet(stack, proxy, database, worker_count)
         fleet.start(release, *fleet.names)
         traffic = Traffic(Api(proxy.port, token), fleet.has_event)
@@ -234,7 +246,8 @@ def check_readable(previous):
 
 
 def check_and_migrate(target):
-    """Do the manual's steps 1 and 2."""
+    """Back up the database, and do the manual's steps 1 and 2."""
+    backups.run_script(backups.GUIDE.shell_blocks_under("Dump")[0], target.program.folder, DATABASE_URL=target.dsn)
     check_doctor(target)
     target.run(GUIDE.span("orderwright migrate up --no-refill"))
     target.run(GUIDE.span("orderwright migrate grants"))
@@ -295,12 +308,24 @@ def check_everything_happened_once(traffic, simulator, database):
     assert database.execute("SELECT order_id, step, reason FROM dead_letters").fetchall() == []
 
 
-def finish_and_check(fleet, traffic, simulator, *, current, previous):
+def check_webhooks(traffic, receiver):
+    def received():
+        types = defaultdict(list)
+        for event in receiver.events():
+            types[event["data"]["order_id"]].append(event["type"])
+        return types
+
+    expected = {order: ["parcel.shipped"] * len(skus) + ["order.closed"] for order, skus in traffic.orders.items()}
+    await_that(lambda: received() == expected, received, within_s=TIMEOUT_S, interval_s=0.5)
+
+
+def finish_and_check(fleet, traffic, simulator, receiver, *, current, previous):
     """Let the current release finish all orders. Both releases must then accept what is stored."""
     current.await_event("OrderClosed", *traffic.orders)
     current.await_event("Refunded", *traffic.refunded)
     current.await_workers()
     assert current.attention() == set()
+    check_webhooks(traffic, receiver)
     fleet.stop(*fleet.names)
     check_readable(previous)
     check_everything_happened_once(traffic, simulator, fleet.database)
@@ -320,7 +345,7 @@ def finish_and_check(fleet, traffic, simulator, *, current, previous):
     [pytest.param(2, 1, id="short"), pytest.param(4, 3, id="full", marks=pytest.mark.night)],
 )
 def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
-    worker_count, switch_count, *, install, start_shop, simulator
+    worker_count, switch_count, *, install, start_shop, simulator, receiver
 ):
     old = install(PREVIOUS_RELEASE)
     new = install()
@@ -340,11 +365,11 @@ def test_no_submission_fails_during_a_rolling_upgrade_or_rollback(
                 traffic.submit_on_each_channel()
             supply_backorders(new, long_backorders, "POT")
 
-    finish_and_check(fleet, traffic, simulator, current=new, previous=old)
+    finish_and_check(fleet, traffic, simulator, receiver, current=new, previous=old)
 
 
 @pytest.mark.night
-def test_no_submission_fails_during_two_rolling_upgrades_from_0_9_0(install, start_shop, simulator):
+def test_no_submission_fails_during_two_rolling_upgrades_from_0_9_0(install, start_shop, simulator, receiver):
     old = install(RELEASE_0_9_0)
     intermediate = install(RELEASE_0_10_0)
     new = install()
@@ -361,11 +386,11 @@ def test_no_submission_fails_during_two_rolling_upgrades_from_0_9_0(install, sta
             switch(fleet, traffic, intermediate, new, "LID-1")
             supply_backorders(new, long_backorders, "POT")
 
-    finish_and_check(fleet, traffic, simulator, current=new, previous=intermediate)
+    finish_and_check(fleet, traffic, simulator, receiver, current=new, previous=intermediate)
 
 
 @pytest.mark.night
-def test_the_open_orders_of_0_9_0_finish_once_after_an_upgrade_with_downtime(install, start_shop, simulator):
+def test_the_open_orders_of_0_9_0_finish_once_after_an_upgrade_with_downtime(install, start_shop, simulator, receiver):
     old = install(RELEASE_0_9_0)
     intermediate = install(RELEASE_0_10_0)
     new = install()
@@ -401,4 +426,4 @@ def test_the_open_orders_of_0_9_0_finish_once_after_an_upgrade_with_downtime(ins
         traffic.replace_channel("CLIENT", client)
         traffic.submit_on_each_channel()
     supply_backorders(new, backorders, "POT")
-    finish_and_check(fleet, traffic, simulator, current=new, previous=intermediate)
+    finish_and_check(fleet, traffic, simulator, receiver, current=new, previous=intermediate)
