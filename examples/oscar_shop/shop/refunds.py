@@ -53,7 +53,7 @@ def plan(order, owed):
         return False
     if order.refunds.filter(item=current.item).exists():  # Orderwright was restored from a backup, and lost the record
         order.notes.get_or_create(
-            message=f"Refunds are paused, because {current.item} was already paid. Record it again."
+            message=f"Refunds are paused, because {current.item} was already paid. Record it in Orderwright."
         )
         return False
     amount = max(0, current.amount - fee_to_keep(order))
