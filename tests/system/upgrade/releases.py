@@ -45,6 +45,7 @@ STORED_FORMATS = {
     31: "2be76056",
     35: "6a59d539",
     39: "df2d7718",
+    41: "5df273e7",
 }
 """A commit that writes each released format in `formats.md`."""
 

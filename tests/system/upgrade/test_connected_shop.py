@@ -80,7 +80,7 @@ def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, sim
 
         run(new, "migrate up")
         assert conflicts() == []
-        sync = GUIDE.span("shops sync").replace("NAME", "main").replace("DATE", f"{datetime.now(UTC):%F}")
+        sync = GUIDE.span("shops sync NAME").replace("NAME", "main").replace("DATE", f"{datetime.now(UTC):%F}")
         for _ in range(2):
             run(new, sync)
             assert conflicts() == ["amount"]

@@ -109,7 +109,7 @@ def test_a_transfer_that_was_marked_before_the_upgrade_is_reversible_after_a_syn
 
         new.run("migrate up")
         new.run(f"payments reverse {transfer}", code=3)
-        sync = Page("docs/operations/release-steps.md").span("shops sync SHOP --since")
+        sync = Page("docs/reference/older-releases.md").span("shops sync SHOP --since")
         new.run(sync.replace("SHOP", "main").replace("DATE", marked_on))
         assert receipts(new) == before
         new.run(f"payments reverse {card}", code=3)

@@ -318,7 +318,7 @@ def test_only_the_money_that_is_owed_moves(gateway, empty_database, login, simul
 
         connection |= {"follow_stock": True, "send_refunds": True}
         new.program.environment |= provider.new_settings | {"ORDERWRIGHT_SHOPS": json.dumps({"main": connection})}
-        sync = GUIDE.span("shops sync").replace("NAME", "main").replace("DATE", YESTERDAY)
+        sync = GUIDE.span("shops sync NAME").replace("NAME", "main").replace("DATE", YESTERDAY)
         for command in (f"{sync} --dry-run", sync):
             assert [row["subject"] for row in new.query(command) if row["action"] == "older"] == [sales["older"]]
 
