@@ -53,15 +53,13 @@ def _surplus_items(view: OrderView) -> Iterator[Item]:
             )
             advice = f"{collect}, or take them back with a return."
             if kept := kept_debts(view, "outside"):
-                advice = Text(
-                    advice, " The shop has kept ", view.money(kept), ", so write them off if that pays for them."
-                )
+                advice += Text(" The shop has kept ", view.money(kept), ", so write them off if that pays for them.")
             actions = [action for action in collect_actions(view) if _can_collect_surplus(view, action)] + actions
         key = goods_checks.unbilled_key(view, number)
         dismiss = dismiss_action(view, key)
         may_all_be_added_after_packing = not subtract_units(units, goods_checks.added_units(parcel))
         if may_all_be_added_after_packing:
-            advice = Text(advice, " They were added late, so if the parcel lacked them, dismiss this item instead.")
+            advice += " They were added late, so if the parcel lacked them, dismiss this item instead."
             actions.append(replace(dismiss, parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS))
         cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
         yield Item(
@@ -69,7 +67,7 @@ def _surplus_items(view: OrderView) -> Iterator[Item]:
             key=key,
             tag=f"shipped {cause}",
             problem=Text(format_units(units), f" shipped {cause} in parcel {number}, unpaid"),
-            action=Text(advice, " If you counted the order's unpaid SKUs while they were packed, count them again."),
+            action=advice + " If you counted the order's unpaid SKUs while they were packed, count them again.",
             actions=(*actions, dismiss, *_surplus_recounts(view)),
         )
 

@@ -21,7 +21,6 @@ import msgspec
 import orderwright
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.process import Policy, extend, react
-from orderwright.domain.text import encode_text
 from orderwright.infrastructure.serialization import codec
 
 RENAMED_IN_BALANCE = {"unsent": "gateway_refunds_payable"}
@@ -47,7 +46,8 @@ with_originals = find_function("with_originals")
 
 
 def main(output_path, logs_path):
-    encode = msgspec.json.Encoder(enc_hook=encode_text, order="sorted").encode
+    # The read model stores the parts of each `Text`, so `replay --verify` fails if only they change.
+    encode = msgspec.json.Encoder(enc_hook=lambda text: text.parts, order="sorted").encode
     with gzip.open(logs_path) as logs, gzip.open(output_path, "wb", compresslevel=1) as output:
         for line in logs:
             output.write(encode(list(_fold(msgspec.json.decode(line)))) + b"\n")

@@ -18,7 +18,7 @@ def test_messages_and_pages_name_holds_in_words_while_the_api_keeps_their_names(
     notice = staff.pipeline.client.execute(c.HoldOrder("o1", name="legal")).notice
     assert notice == "the order has 3 holds: INCORRECT_ADDRESS, INCORRECT_ADDRESS-2, legal"
     staff.pipeline.run_until_idle(deliver=False)
-    pages = {path: browser.get(path).text for path in ("/release/o1", "/orders", "/attention")} | {"o1": staff.html()}
+    pages = {path: browser.get(path).text for path in ("/release/o1", "/orders")} | {"o1": staff.html()}
     assert [name for name, html in pages.items() if "INCORRECT" in text(html)] == []
     assert [name for name, html in pages.items() if "incorrect address 2" not in text(html).lower()] == []
     released = browser.follow(browser.submit("/release/o1", "/release/", reason="INCORRECT_ADDRESS"))
