@@ -38,6 +38,14 @@ def products(*arguments, **options):
     return [decode_id(row.sku) for row in read(*arguments, **options)[0]]
 
 
+@pytest.mark.parametrize("total", ["-3", "\u22123", "(3)", "3-"])
+def test_a_negative_total_is_read_in_each_notation(total):
+    file = MemoryFile(f"{WITH_WAREHOUSE}\nN,A,-1\nN,A,-2\n,A Total,{total}\nGrand Total,,{total}\n".encode())
+    table = StockTable(file, "quantity", signed=True)
+    assert [row.units for row in skip_totals(table, known=lambda _: {"A"})] == [-1, -2]
+    assert [warning for warning in table.warnings if "skipped" not in warning] == []
+
+
 @pytest.mark.parametrize(("subtotal", "total", "blank"), LABELS)
 def test_the_labels_of_excel_and_libreoffice_are_no_products(subtotal, total, blank):
     of_sku, of_warehouse = subtotal.format("A"), subtotal.format("N")
