@@ -130,8 +130,6 @@ def _load_command(arguments: list[str]) -> None:
         gc.set_threshold(500_000)  # most read commands exit before the first collection
         _skip_optional_features(arguments)
         modules = modules[:1]
-    elif name == "worker":
-        gc.set_threshold(500_000)  # until `tune_gc`
     for module in modules:
         import_module(f"{__name__}.{module}")
 
