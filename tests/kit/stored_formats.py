@@ -27,7 +27,7 @@ from orderwright.infrastructure.postgres.projections.builtin_projections import 
 NOT_WRITTEN_YET: list[str] = []
 """The additions that this checkout reads but never writes, such as "HoldPlaced.ticket", "ParcelWeighed" or a step."""
 
-WRITTEN_ON_REQUEST = ["MoneyOwedSettled.is_partial", "MoneyOwedSettled.is_kept"]
+WRITTEN_ON_REQUEST: list[str] = []
 """The optional fields that only a new argument sets. A test must show what the last release makes of such an event."""
 
 RECORD = Path(__file__).with_name("released_formats.json")
