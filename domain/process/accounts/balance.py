@@ -266,14 +266,13 @@ def balance(view: OrderView) -> Balance:
     value = values.value_not_cancelled(view).amount
     automatic = automatic_refund(view, gateway, value)
     overpaid, failed_at_provider = _owed_by_staff(view, gateway, value)
-    kept_at_gateway = kept_debts(view, "overpayment", "external_refund")
 
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=gateway.received,
         elsewhere=tuple(_payments_elsewhere(view, outside)),
         refunded=gateway.refunded,
-        repaid=gateway.repaid - _settled_but_unpaid(view) - kept_at_gateway + outside.returned,
+        repaid=gateway.repaid - _settled_but_unpaid(view) - _kept_at_gateway(view) + outside.returned,
         lost=gateway.lost,
         disputed=sum(money.amount for money in open_disputes if money.currency == placed.total.currency),
         goods=values.gross_value(placed, values.units_not_cancelled(view)),
@@ -440,6 +439,11 @@ def repaid_debts(view: OrderView) -> int:
 def kept_debts(view: OrderView, *debts: Debt) -> int:
     """Return what the shop has kept of these debts. Like repaid money, it pays for no goods and is never owed again."""
     return sum(event.amount.amount for event in view.process.repayments if event.is_kept and event.debt in debts)
+
+
+def _kept_at_gateway(view: OrderView) -> int:
+    """Return what `held` counts as repaid, although the shop has it. A dispute that returns a kept fee is thus no loss."""
+    return kept_debts(view, "overpayment", "external_refund")
 
 
 def reductions_by_amount(view: OrderView, received: int) -> int:
@@ -619,9 +623,7 @@ def _shortfall(view: OrderView, gateway: GatewayAccount) -> int:
     rejected = payment.returned_credit(currency)
     unintended += max(0, min(rejected, rejected + repaid_debts(view) - payment.captured_externally(currency)))
     missing = max(values.value_handed_over(view).amount - gateway.funds, -gateway.held) - _settled_but_unpaid(view)
-    # `held` treats kept money as repaid. But if a lost dispute returns a kept fee, the customer gets it only once.
-    missing -= kept_debts(view, "overpayment", "external_refund")
-    return max(0, min(unintended, missing))
+    return max(0, min(unintended, missing - _kept_at_gateway(view)))
 
 
 # --- predictions for goods worth `value` ---
@@ -658,4 +660,5 @@ def _unpaid(view: OrderView, value: int) -> int:
     """Return how much of goods worth `value` stays unpaid, because the customer got that money back or is owed it."""
     if not (view.payment.external_refunds or view.payment.disputes):
         return 0
-    return max(0, balance(view).failed_at_provider - surplus_funds(view, gateway_account(view), value))
+    surplus = surplus_funds(view, gateway_account(view), value) + _kept_at_gateway(view)
+    return max(0, balance(view).failed_at_provider - surplus)

@@ -10,7 +10,7 @@ from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import RefundPayment
-from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.accounts.balance import balance, funding
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import OrderLine
 from tests.features.recovery.dead_letters import confirm
@@ -397,6 +397,16 @@ def test_a_lost_dispute_returns_only_the_repaid_money_twice_and_not_the_kept_mon
         money = balance(shop.view("o1"))
         assert (money.returned, money.owed, refunds(shop)) == (TOTAL + repaid, 0, [])
         assert shop.items() == items
+
+
+@pytest.mark.parametrize(("lost", "unpaid"), [(600, 0), (3000, 2400)])
+def test_kept_money_covers_a_lost_dispute_before_goods_count_as_unpaid(lost, unpaid):
+    with stripe_shop() as shop:
+        payment = submit(shop, excess=600)
+        shop.do(c.SettleMoneyOwed("o1", item="overpayment-600", amount=0, keep_rest=True, note="a fee"))
+        shop.stripe.set_status(shop.stripe.dispute(payment, amount=lost), "lost")
+        shop.do(SyncPayment("o1"))
+        assert funding(shop.view("o1"), TOTAL).unpaid == unpaid
 
 
 def test_a_cancellation_frees_the_gateway_first_and_then_the_gift_card(shop):
