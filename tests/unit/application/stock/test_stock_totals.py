@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.files.text_files import MemoryFile
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import StockTable, skip_totals
+from orderwright.application.stock.stock_csv import StockTable, skip_totals, units_of_total
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -38,12 +38,17 @@ def products(*arguments, **options):
     return [decode_id(row.sku) for row in read(*arguments, **options)[0]]
 
 
-@pytest.mark.parametrize("total", ["-3", "\u22123", "(3)", "3-"])
+@pytest.mark.parametrize("total", ["-3", "\u22123", "(3)", "3-", "(3.00)", "3.00-"])
 def test_a_negative_total_is_read_in_each_notation(total):
     file = MemoryFile(f"{WITH_WAREHOUSE}\nN,A,-1\nN,A,-2\n,A Total,{total}\nGrand Total,,{total}\n".encode())
     table = StockTable(file, "quantity", signed=True)
     assert [row.units for row in skip_totals(table, known=lambda _: {"A"})] == [-1, -2]
     assert [warning for warning in table.warnings if "skipped" not in warning] == []
+
+
+@pytest.mark.parametrize("total", ["120 (estimated)", "120.-", "120.00"])
+def test_other_parentheses_and_hyphens_are_no_sign(total):
+    assert units_of_total(total) == 120
 
 
 @pytest.mark.parametrize(("subtotal", "total", "blank"), LABELS)
