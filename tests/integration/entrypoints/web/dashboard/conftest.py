@@ -7,10 +7,9 @@ import pytest
 
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.testing.fixtures import orderwright_pipeline  # noqa: F401
+from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from tests.kit.fixtures.dashboard import make_dashboard  # noqa: F401
-from tests.kit.fixtures.shops import orderwright_server, orderwright_template  # noqa: F401
 from tests.kit.web.browser import Browser
 from tests.kit.web.staff import Staff
 
@@ -31,6 +30,11 @@ def dashboard(make_dashboard: Callable[..., Any]) -> Any:  # noqa: F811
 def admin(dashboard: Any) -> Browser:
     """A local client with admin access through the startup key."""
     return Browser(dashboard).open_startup_link(dashboard)
+
+
+@pytest.fixture(scope="session")
+def orderwright_server(postgres_server: Any) -> str:
+    return postgres_server.dsn
 
 
 @pytest.fixture
