@@ -146,7 +146,7 @@ def save_evidence(directory: Path) -> None:
     """Copy the logs, history and verdict to the evidence directory."""
     shutil.rmtree(EVIDENCE, ignore_errors=True)
     shutil.copytree(directory / "shop", EVIDENCE)
-    for log in directory.glob("postgres/*.txt"):
+    for log in (*directory.glob("postgres/*.txt"), *directory.glob("rabbitmq/*/log/*.log")):
         shutil.copy(log, EVIDENCE)
     print_line(f"evidence: {EVIDENCE}")
 
