@@ -38,7 +38,7 @@ def products(*arguments, **options):
     return [decode_id(row.sku) for row in read(*arguments, **options)[0]]
 
 
-@pytest.mark.parametrize("total", ["-3", "\u22123", "(3)", "3-", "(3.00)", "3.00-"])
+@pytest.mark.parametrize("total", ["-3", "\u22123", "(3)", "3-", "(3.00)", "3.00-", "\u20133", "3\u2212", "3 -"])
 def test_a_negative_total_is_read_in_each_notation(total):
     file = MemoryFile(f"{WITH_WAREHOUSE}\nN,A,-1\nN,A,-2\n,A Total,{total}\nGrand Total,,{total}\n".encode())
     table = StockTable(file, "quantity", signed=True)
@@ -46,7 +46,7 @@ def test_a_negative_total_is_read_in_each_notation(total):
     assert [warning for warning in table.warnings if "skipped" not in warning] == []
 
 
-@pytest.mark.parametrize("total", ["120 (estimated)", "120.-", "120.00"])
+@pytest.mark.parametrize("total", ["120 (estimated)", "120.-", "120.\u2013", "120.00"])
 def test_other_parentheses_and_hyphens_are_no_sign(total):
     assert units_of_total(total) == 120
 
