@@ -64,6 +64,12 @@ class Oracle:
 
     def check_commits(self) -> None:
         """Check everything committed since the previous check."""
+        try:
+            self._check_commits()
+        except Exception as error:  # noqa: BLE001 (this runs inside a store call, where a worker would catch it)
+            self.report("oracle", f"a check raised {error!r}")
+
+    def _check_commits(self) -> None:
         store = self._database.store
         if store.appends:
             appends, store.appends = store.appends, []
@@ -100,10 +106,21 @@ class Oracle:
                 order_model.apply(self.orders[identity.partition("+")[0]], stream, event)
         except InvariantViolation as violation:
             self.report(stream, f"{name} (version {recorded.version}): {violation}")
+        if name == "AttentionDismissed":
+            self._check_dismissal(identity, event.item)
         if name in ("UnitsRestored", "UnitsAdded"):
             warehouse = self.orders[identity.partition("+")[0]].parcels[identity].warehouse
             for units in event.units:
                 self.stocks[f"stock-{warehouse}+{units.sku}"].restored[identity] += units.quantity
+
+    def _check_dismissal(self, order_id: str, item: str) -> None:
+        """Check a stock check that the pipeline dismissed itself. Simulated staff dismiss nothing."""
+        _, number, ordinal = item.split("-")
+        parcel = self.orders[order_id].parcels[f"{order_id}+{number}"]
+        check = parcel.checks[int(ordinal) - 1]
+        stocks = [self.stocks[f"stock-{parcel.warehouse}+{units.sku}"] for units in check.units]
+        if check.cause != "removal" or all(any(at >= check.at for at in stock.write_offs) for stock in stocks):
+            self.report(order_id, f"{item} was dismissed although a count may have missed its units")
 
     def _check_append(self, request: AppendRequest, result: AppendResult) -> None:
         """Check that an accepted append came from the latest claimant of its runs."""

@@ -35,6 +35,7 @@ class Parcel:
     `sent_anyway`: the parcel shipped although it was cancelled.
     `removed`: the units that were cancelled or taken out, and have not left.
     `surplus`: the units that left unplanned, and were not accepted as a shipment.
+    `checks`: the requests that a person checks the goods, oldest first.
     `outdated`: the label was bought for other contents.
     `to_deduct`: how many units left, except those that a person was asked to write off.
     `address`: the number of address changes before the label was requested.
@@ -53,6 +54,7 @@ class Parcel:
     removed: Counter[str] = field(default_factory=Counter)
     surplus: Counter[str] = field(default_factory=Counter)
     to_deduct: int = 0
+    checks: list[Any] = field(default_factory=list)
     outdated: bool = False
     own_service: bool = False
     buys_label: bool = False
@@ -376,6 +378,10 @@ def _expiring(order: Order, _: str, __: Any) -> None:
     require(order.open_authorization() or has_unpaid_surplus, "expiry without an open authorization")
 
 
+def _expiry_warned(order: Order, _: str, event: Any) -> None:
+    require(order.open_authorization(), "expiry warning without an open authorization")
+
+
 def _capturing(order: Order, _: str, event: Any) -> None:
     require(not order.closed, "captured after the close")
     is_surplus = order.taken and _number(event.fulfillment_id) == 0  # charged at checkout for unshipped goods
@@ -628,6 +634,7 @@ def _accepted(order: Order, name: str, event: Any) -> None:
 
 
 def _check_requested(order: Order, name: str, event: Any) -> None:
+    order.parcels[name].checks.append(event)
     if event.cause == "undeducted":
         order.parcels[name].to_deduct -= _by_sku(event.units).total()
 
@@ -753,6 +760,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "AuthorizationStarted": _authorizing,
     "Authorized": _authorized,
     "AuthorizationExpiring": _expiring,
+    "AuthorizationExpiryWarned": _expiry_warned,
     "AuthorizationDeclined": lambda order, _, event: _finish_payment_call(order, event),
     "CaptureStarted": _capturing,
     "Captured": _captured,
@@ -812,6 +820,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "LabelRateRefused": _require_placed,
     "ContactChanged": _require_placed,
     "ServiceMessageReceived": _require_placed,
+    "AttentionDismissed": _require_placed,  # the oracle compares it with the stock
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,
     "CustomStepsPlanned": _require_placed,  # `step_checks` checks these events

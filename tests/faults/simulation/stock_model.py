@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from tests.faults.simulation.order_model import require
@@ -19,6 +20,7 @@ class Stock:
     queue: dict[str, int] = field(default_factory=dict)
     reserved: dict[str, int] = field(default_factory=dict)
     deliveries: set[str] = field(default_factory=set)
+    write_offs: list[datetime] = field(default_factory=list)
 
     def free(self) -> int:
         """Return the quantity that is on hand and not allocated."""
@@ -59,6 +61,8 @@ def _released(stock: Stock, event: Any) -> None:
 
 def _adjusted(stock: Stock, event: Any) -> None:
     stock.received += event.quantity
+    if event.quantity < 0:
+        stock.write_offs.append(event.at)
 
 
 def _shipped(stock: Stock, event: Any) -> None:

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from tests.faults.simulation import order_model
 from tests.faults.simulation.parallel import Summary, run_chunk
 from tests.faults.simulation.run import simulate
 from tests.faults.simulation.scenario import scenario_for
@@ -32,6 +33,17 @@ def test_invariants_hold_under_random_faults(part: int) -> None:
         for subject, description in outcome.findings[:1]
     ]
     assert not failures, "\n" + "\n".join(failures)
+
+
+def test_invariants_hold_when_a_shipment_report_dismisses_a_stock_check() -> None:
+    outcome = simulate(scenario_for(1193))
+    assert any(line.endswith("AttentionDismissed") for line in outcome.lines)
+    assert not outcome.findings
+
+
+def test_error_in_the_oracle_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delitem(order_model._HANDLERS, "Authorized")
+    assert ("oracle", "a check raised KeyError('Authorized')") in simulate(scenario_for(3)).findings
 
 
 @pytest.mark.night
