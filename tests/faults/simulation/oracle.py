@@ -66,7 +66,7 @@ class Oracle:
         """Check everything committed since the previous check."""
         try:
             self._check_commits()
-        except Exception as error:  # noqa: BLE001 (this runs inside a store call, where a worker would catch it)
+        except Exception as error:  # noqa: BLE001 - this runs inside a store call, so a worker would catch it
             self.report("oracle", f"a check raised {error!r}")
 
     def _check_commits(self) -> None:

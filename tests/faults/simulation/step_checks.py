@@ -74,11 +74,13 @@ class StepChecker:
     def calling(self, name: str, action: str, order: StepOrder, key: str) -> Iterator[None]:
         """Check a call of `run` or `undo`, which lasts for the block."""
         worker = self._world.current_process()
-        for problem in self._call_problems(name, action, order, key):
-            self._world.oracle.report(key, f"`{action}` {problem}")
-        self._called.add((action, key))
         owner = worker.lease._current
         call = (key, worker, worker.incarnation, owner.id if owner else 0)
+        # A worker that pauses after its last check of the lease can repeat an undo late, as the manual says.
+        is_late_undo = action == "undo" and (action, key) in self._called and not self._holds_lease(*call[1:])
+        for problem in () if is_late_undo else self._call_problems(name, action, order, key):
+            self._world.oracle.report(key, f"`{action}` {problem}")
+        self._called.add((action, key))
         self._running.append(call)
         try:
             yield

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.faults.simulation.parallel import run_chunk
+from tests.faults.simulation.run import simulate
 from tests.faults.simulation.step_scenarios import scenario_with_steps
 from tests.kit.plugins.seeds import run_seed
 
@@ -18,3 +19,7 @@ def test_invariants_hold_with_random_custom_steps(part: int) -> None:
         for subject, description in outcome.findings[:1]
     ]
     assert not failures, "\n" + "\n".join(failures)
+
+
+def test_invariants_hold_when_a_paused_worker_repeats_an_undo() -> None:
+    assert not simulate(scenario_with_steps(4998)).findings
