@@ -76,9 +76,7 @@ class StepChecker:
         worker = self._world.current_process()
         owner = worker.lease._current
         call = (key, worker, worker.incarnation, owner.id if owner else 0)
-        # A worker that pauses after its last check of the lease can repeat an undo late, as the manual says.
-        is_late_undo = action == "undo" and (action, key) in self._called and not self._holds_lease(*call[1:])
-        for problem in () if is_late_undo else self._call_problems(name, action, order, key):
+        for problem in self._call_problems(name, action, order, key, has_lease=self._holds_lease(*call[1:])):
             self._world.oracle.report(key, f"`{action}` {problem}")
         self._called.add((action, key))
         self._running.append(call)
@@ -87,10 +85,12 @@ class StepChecker:
         finally:
             self._running.remove(call)
 
-    def _call_problems(self, name: str, action: str, order: StepOrder, key: str) -> Iterator[str]:
+    def _call_problems(self, name: str, action: str, order: StepOrder, key: str, *, has_lease: bool) -> Iterator[str]:
         run = self.orders[order.order_id].run(name, order.parcel or 0)
         if run.started is None or run.started["key"] != key:
-            yield "does not have the key of a recorded start"
+            # A worker that pauses after its last check of the lease can repeat an undo late, as the manual says.
+            if has_lease or action != "undo" or (action, key) not in self._called:
+                yield "does not have the key of a recorded start"
         elif (action == "undo") != (run.state in ("undoing", "cancelled")):
             yield f"is called while the step is {run.state}"
         if action == "run" and ("undo", key) in self._called:

@@ -22,4 +22,7 @@ def test_invariants_hold_with_random_custom_steps(part: int) -> None:
 
 
 def test_invariants_hold_when_a_paused_worker_repeats_an_undo() -> None:
-    assert not simulate(scenario_with_steps(4998)).findings
+    outcome = simulate(scenario_with_steps(4998))
+    entries = [line.split()[1:] for line in outcome.lines]
+    assert ["undo", "o2:step:s1:2"] in entries[entries.index(["run", "o2:step:s1:3"]) :]
+    assert not outcome.findings
