@@ -66,7 +66,8 @@ class SimulatedCallPool:
     ) -> Answer:
         """Make an admitted call. The worker can die or lose its lease between the status lookup and the request."""
         worker = self._worker
-        worker.world.breaker_checker.called(self._dependency, worker.name)
+        with worker.world.oracle.reporting_errors():
+            worker.world.breaker_checker.called(self._dependency, worker.name)
         return worker.world.ports.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
 
     def _lease(self) -> int | None:

@@ -5,7 +5,8 @@ dead-lettered only with cause, and stock allocations match their parcels. See `f
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from datetime import timedelta
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
@@ -44,6 +45,14 @@ class Oracle:
         if len(self.findings) < MAX_FINDINGS:
             self.findings.append((subject, description))
 
+    @contextmanager
+    def reporting_errors(self) -> Iterator[None]:
+        """Record a check's own error as a violation. A worker would otherwise treat it as a failed call and continue."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - any error fails the run
+            self.report("oracle", f"a check raised {error!r}")
+
     def claimed(self, runs: Sequence[Job]) -> None:
         """Check the fencing tokens and attempt counts of newly claimed runs."""
         for run in runs:
@@ -64,10 +73,8 @@ class Oracle:
 
     def check_commits(self) -> None:
         """Check everything committed since the previous check."""
-        try:
+        with self.reporting_errors():
             self._check_commits()
-        except Exception as error:  # noqa: BLE001 - this runs inside a store call, so a worker would catch it
-            self.report("oracle", f"a check raised {error!r}")
 
     def _check_commits(self) -> None:
         store = self._database.store

@@ -76,8 +76,9 @@ class StepChecker:
         worker = self._world.current_process()
         owner = worker.lease._current
         call = (key, worker, worker.incarnation, owner.id if owner else 0)
-        for problem in self._call_problems(name, action, order, key, has_lease=self._holds_lease(*call[1:])):
-            self._world.oracle.report(key, f"`{action}` {problem}")
+        with self._world.oracle.reporting_errors():
+            for problem in self._call_problems(name, action, order, key, has_lease=self._holds_lease(*call[1:])):
+                self._world.oracle.report(key, f"`{action}` {problem}")
         self._called.add((action, key))
         self._running.append(call)
         try:
