@@ -3,13 +3,16 @@
 import os
 import subprocess
 import sys
+from datetime import timedelta
 
 import pytest
 
 from tests.faults.simulation import order_model
+from tests.faults.simulation.database import START
 from tests.faults.simulation.parallel import Summary, run_chunk
-from tests.faults.simulation.run import simulate
+from tests.faults.simulation.run import Run, simulate
 from tests.faults.simulation.scenario import scenario_for
+from tests.faults.simulation.world import World
 from tests.kit.plugins.seeds import run_seed
 
 SEEDS_PER_PART = 5
@@ -39,6 +42,12 @@ def test_invariants_hold_when_a_shipment_report_dismisses_a_stock_check() -> Non
     outcome = simulate(scenario_for(1193))
     assert any(line.endswith("AttentionDismissed") for line in outcome.lines)
     assert not outcome.findings
+
+
+def test_oracle_rejects_a_dismissal_after_a_write_off() -> None:
+    world = World(scenario_for(1193), None)
+    world.oracle.stocks["stock-south+tea"].write_offs.append(START + timedelta(days=1))
+    assert Run(world).run().findings == (("o3", "check-1-1 was dismissed although a count may have missed its units"),)
 
 
 def test_error_in_the_oracle_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
