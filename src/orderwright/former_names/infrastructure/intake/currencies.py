@@ -1,3 +1,0 @@
-"""Alias of `orderwright.domain.currencies`."""
-
-from orderwright.domain.currencies import *

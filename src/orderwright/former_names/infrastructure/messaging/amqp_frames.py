@@ -1,3 +1,0 @@
-"""Alias of `orderwright.infrastructure.messaging.amqp_frame_sanitizer`."""
-
-from orderwright.infrastructure.messaging.amqp_frame_sanitizer import *

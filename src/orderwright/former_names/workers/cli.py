@@ -1,3 +1,0 @@
-"""Alias of `orderwright.entrypoints.cli`."""
-
-from orderwright.entrypoints.cli import *
