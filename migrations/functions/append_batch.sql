@@ -1,5 +1,5 @@
 -- Applies a batch of append requests ("units"): takes locks, checks fencing tokens and versions, inserts events and
--- updates the job queue. This is the only code with which this release inserts events.
+-- updates the job queue. This is the only code that inserts events.
 --
 -- `AppendCall` in event_rows.py builds the document and omits empty lists. `groups` and `metas` have one item per
 -- request. The rows of the other lists name their request by its index, `unit`. Requests that write to the same stream

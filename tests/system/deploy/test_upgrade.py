@@ -31,7 +31,7 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, RELEASE_0_5_0
+from tests.system.upgrade.releases import RELEASE_0_5_0, ROLLING_MIGRATION
 
 pytestmark = [
     pytest.mark.process,
@@ -92,8 +92,7 @@ def test_the_script_can_be_repeated_after_each_failure_and_after_its_success(ser
     await_closed_orders(server, 1)
 
     # A concurrent index splits the migrations into several transactions, as in an upgrade from 0.2.0.
-    shell(f"cp -r {ROOT}/migrations /srv/migrations && mount --bind /srv/migrations {ROOT}/migrations")
-    server.write("/srv/migrations/9999_index.sql", CONCURRENT_INDEX)
+    add_migration(server, CONCURRENT_INDEX)
     shell(PSQL, stdin=ALLOW_MIGRATIONS)
     assert "run this script again" in upgrade(server, code=1)
     assert "the old release cannot start" in await_upgrade_unit(server)
@@ -125,7 +124,9 @@ def test_a_stopped_server_stays_stopped_and_rolls_back_to_the_recorded_time(serv
 
 @pytest.mark.night
 def test_the_script_of_the_previous_release_goes_back_and_keeps_the_orders(tmp_path):
-    with installed_release(PREVIOUS_RELEASE, tmp_path) as server:
+    """The last commit stands for the previous release, and this checkout gets a migration that does not end it."""
+    with installed_release("HEAD", tmp_path) as server:
+        add_migration(server, ROLLING_MIGRATION)
         repair_step(server)
         server.run_script("systemctl start orderwright.service")
         assert "needs no restore" in upgrade(server)
@@ -143,6 +144,12 @@ def running_server(server):
     repair_step(server)
     server.run_script("systemctl start orderwright.service")
     return server
+
+
+def add_migration(server, sql):
+    """Give this checkout a further migration, which only the sandbox sees."""
+    server.run_script(f"cp -r {ROOT}/migrations /srv/migrations && mount --bind /srv/migrations {ROOT}/migrations")
+    server.write("/srv/migrations/9999_later.sql", sql)
 
 
 def assert_orders_ship(server, release):

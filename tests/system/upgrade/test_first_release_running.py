@@ -1,11 +1,10 @@
-"""Migrate while the first release is running: its workers exit, and no work is lost or duplicated."""
+"""Migrate while the first release is running: its processes exit, and no work is lost or duplicated."""
 
-import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+import json
+from contextlib import ExitStack
 from pathlib import Path
 
+import kombu
 import psycopg
 import pytest
 
@@ -18,37 +17,12 @@ from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
 pytestmark = pytest.mark.night
 
 ORDERS = 400
-EXITING_ROLES = ("worker", "worker", "relay", "projector")  # roles that hold leases or claim runs
-SURVIVING_ROLES = ("intake", "keeper")
-PRODUCER = """
-import sys
-from workers.producer import OrderProducer
-with OrderProducer.connect() as producer:
-    for line in sys.stdin:
-        print(producer.submit(line), flush=True)
-"""
+EXITING_ROLES = ("worker", "worker", "relay", "projector", "intake")
 
 
-@contextmanager
-def running_producer(old: Program) -> Iterator["subprocess.Popen[str]"]:
-    """Run a client process that submits each line of its stdin through the old release."""
-    with subprocess.Popen(
-        [sys.executable, "-c", PRODUCER],
-        cwd=old.folder,
-        env=old.environment,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    ) as process:
-        yield process
-
-
-def submit(producer: "subprocess.Popen[str]", number: int) -> str:
-    assert producer.stdin is not None
-    assert producer.stdout is not None
-    producer.stdin.write(order_line(number).decode() + "\n")
-    producer.stdin.flush()
-    return producer.stdout.readline().strip()
+def publish(dsn: str, number: int) -> None:
+    with kombu.Connection("pgmq://", transport_options={"conn_string": dsn, "init_extension": False}) as connection:
+        connection.Producer().publish(json.loads(order_line(number)), routing_key="ow_orders")
 
 
 def count(dsn: str, query: str) -> int:
@@ -71,6 +45,7 @@ def old(environment: dict[str, str], tmp_path: Path) -> Program:
     """Set up the first release with its own database and unprocessed orders."""
     old = checkout_release(FIRST_RELEASE, tmp_path / "former", environment)
     assert old.call("migrate", "up").code == 0
+    assert old.call("broker", "setup").code == 0
     assert old.call("stock", "receive", "MAIN", "TEA", str(ORDERS + 2), "--delivery", "D-1").code == 0
     assert old.call("submit", order_file(tmp_path / "o.jsonl", ORDERS)).code == 0
     return old
@@ -87,23 +62,23 @@ def test_old_workers_exit_and_new_workers_finish_their_orders(
     program, dsn = Program(tmp_path, environment), environment["DATABASE_URL"]
     simulator.behave(latency={"fixed_ms": 1500})  # keep many runs in flight during the migration
     with ExitStack() as stack:
-        producer = stack.enter_context(running_producer(old))
         exiting = [stack.enter_context(old.running(role)) for role in EXITING_ROLES]
-        surviving = [stack.enter_context(old.running(role)) for role in SURVIVING_ROLES]
-        assert submit(producer, ORDERS) == f"A-{ORDERS}"
+        keeper = stack.enter_context(old.running("keeper"))
+        publish(dsn, ORDERS)
+        await_that(lambda: count_events(dsn, "OrderPlaced") == ORDERS + 1, within_s=60)
         await_that(lambda: count_events(dsn, "Authorized") > ORDERS // 20, within_s=60)
         assert count(dsn, "SELECT count(*) FROM step_runs WHERE state = 'running'") > 0
 
         assert program.call("migrate", "up").code == 0
         assert count_events(dsn, "OrderClosed") < ORDERS  # otherwise the test proves nothing
         simulator.reset()
-        new_roles = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector")]
-        assert submit(producer, ORDERS + 1) == f"A-{ORDERS + 1}"
+        publish(dsn, ORDERS + 1)  # the old intake cannot store this order, so it must leave it in the queue
         assert [role.process.wait(30) for role in exiting] == [1] * len(EXITING_ROLES)
+        new_roles = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector", "intake")]
         await_that(lambda: count_events(dsn, "OrderClosed") == ORDERS + 2, within_s=120)
         await_that(lambda: count(dsn, "SELECT count(*) FROM step_runs") == 0, lambda: remaining_runs(dsn))
         assert program.call("projections", "wait", "--timeout", "60").code == 0
-        assert [role.stop().code for role in (*surviving, *new_roles)] == [0] * 5
+        assert [role.stop().code for role in (keeper, *new_roles)] == [0] * 5
     assert [old.call(*arguments).code for arguments in (["worker"], ["submit", tmp_path / "o.jsonl"])] == [3, 3]
     verdict = check_invariants(collect_evidence(dsn, ledger=simulator.ledger), expect=Expect(all_closed=True))
     assert verdict.valid is not False, verdict.as_text()  # no client history was recorded; counted above instead

@@ -1,4 +1,4 @@
-"""Let workers of the previous release and of this checkout share one backlog through a migration, kills and a rollback.
+"""Let workers of this checkout and of an invented next release share one backlog through a migration, kills and a rollback.
 
 Slow services keep jobs waiting until the rollback is complete. Run pytest with `-rP` to see each release's share.
 """
@@ -9,10 +9,10 @@ from contextlib import ExitStack
 import pytest
 
 from tests.kit.postgres.backups import execute
-from tests.kit.program import Program, order_line
+from tests.kit.program import order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.installation import Installation
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
+from tests.system.upgrade.releases import next_release, this_release
 from tests.system.upgrade.traffic import IN_STOCK, PRICE, TIMEOUT_S
 
 pytestmark = [pytest.mark.process, pytest.mark.night, pytest.mark.timeout(600)]
@@ -26,7 +26,7 @@ WAITING_JOBS = "SELECT 1 FROM step_runs WHERE state = 'ready' AND due_at <= now(
 
 @pytest.fixture(params=["pgmq", pytest.param("rabbitmq", marks=pytest.mark.rabbitmq)])
 def releases(request, empty_database, login, simulator, tmp_path):
-    """The previous release and this checkout, with the same settings."""
+    """This checkout and the next release, with the same settings."""
     environment = {
         "DATABASE_URL": login,
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
@@ -35,8 +35,9 @@ def releases(request, empty_database, login, simulator, tmp_path):
     }
     if request.param == "rabbitmq":
         environment["ORDERWRIGHT_BROKER_URL"] = request.getfixturevalue("make_rabbitmq")().start()
-    old = checkout_release(PREVIOUS_RELEASE, tmp_path / "old", environment)
-    return Installation(old, empty_database), Installation(Program(tmp_path, environment), empty_database)
+    old = this_release(tmp_path / "old", environment)
+    new = next_release(tmp_path / "new", environment)
+    return Installation(old, empty_database), Installation(new, empty_database)
 
 
 class Worker:
@@ -136,4 +137,4 @@ def test_each_job_takes_effect_once_despite_a_migration_kills_and_a_rollback(rel
         release.run("replay --verify")
     by_old = sum(worker.count_events() for worker in (old_survivor, old_victim, old_replacement))
     by_new = sum(worker.count_events() for worker in (new_survivor, new_victim))
-    print(f"The previous release stored {by_old} events, and this checkout {by_new}.")  # noqa: T201
+    print(f"The old release stored {by_old} events, and the new one {by_new}.")  # noqa: T201
