@@ -77,19 +77,16 @@ class Catalogs:
         found = [source.get(each, {}) for each in language_fallbacks(tag) for source in (self.own, self.builtin)]
         return [key for key in self.builtin[ENGLISH] if not any(key in texts for texts in found)]
 
-    def candidates(self, preferred: str) -> list[str]:
-        """Return the language tags to try for a reader, best first."""
-        return [*language_fallbacks(preferred), *language_fallbacks(self.language), ENGLISH]
-
     def translator(self, preferred: str) -> Translator:
+        tags = [*language_fallbacks(preferred), *language_fallbacks(self.language), ENGLISH]
         sources = (self.own, self.builtin)
-        found = [(tag, source[tag]) for tag in self.candidates(preferred) for source in sources if source.get(tag)]
+        found = [(tag, source[tag]) for tag in tags for source in sources if source.get(tag)]
         language = found[0][0]
         texts = ChainMap(*(dict(texts) for _, texts in found))
-        return Translator(language=language, locale=formatting_locale(preferred, language), texts=texts)
+        return Translator(language=language, locale=_formatting_locale(preferred, language), texts=texts)
 
 
-def formatting_locale(preferred: str, language: str) -> Locale:
+def _formatting_locale(preferred: str, language: str) -> Locale:
     """Choose the locale for amounts and dates, keeping the reader's region: `de-AT` formats apply to `de` texts."""
     regional = locale(preferred) if language in language_fallbacks(preferred) else None
     return regional or locale(language) or Locale(ENGLISH)

@@ -15,7 +15,7 @@ from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.mail import notifier
 from orderwright.infrastructure.gateways.mail.provider import SMTP
-from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
+from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
@@ -63,7 +63,16 @@ def render(
     tracking_url: str = "",
     details: EmailDetails = NO_DETAILS,
 ) -> RenderedEmail:
-    renderer = EmailRenderer(
-        template_files(directory), shop="Shop", catalogs=Catalogs(language=language), links=TrackingLinks(tracking_url)
-    )
+    renderer = email_renderer(directory, language=language, tracking_url=tracking_url)
     return renderer.render(name, facts, order="1001", to="Ada", details=details)
+
+
+def email_renderer(
+    directory: Path | None = None, *, brand: Brand | None = None, language: str = "en", tracking_url: str = ""
+) -> EmailRenderer:
+    return EmailRenderer(
+        template_files(directory),
+        brand=brand or Brand(name="Shop"),
+        catalogs=Catalogs(language=language),
+        links=TrackingLinks(tracking_url),
+    )
