@@ -44,4 +44,4 @@ def _public_item(item: Item, view: OrderView) -> AttentionItem:
     )
 
 
-QUERIES = (Operation("GET", "/orders/{order_id}/attention-items", Scope.READ, list_attention_items),)
+OPERATIONS = (Operation("GET", "/orders/{order_id}/attention-items", Scope.READ, list_attention_items),)

@@ -4,7 +4,7 @@ from orderwright.application.api.commands import command_operation
 from orderwright.application.api.scopes import Scope
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
 
-COMMANDS = (
+OPERATIONS = (
     command_operation(CompleteStep, "/orders/{order_id}/complete-step", Scope.ORDERS),
     command_operation(SkipStep, "/orders/{order_id}/skip-step", Scope.ORDERS),
     command_operation(RetryStep, "/orders/{order_id}/retry-step", Scope.ORDERS),

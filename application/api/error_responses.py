@@ -68,7 +68,7 @@ def to_error(problem: Problem) -> errors.OrderwrightError:
     """Convert an error response to the exception that a client connected directly to the database would get."""
     error = _exception(problem)
     if isinstance(error, errors.CommandRefused):
-        error.code = problem.code or error.code  # a server of an earlier release sends no code
+        error.code = problem.code
         error.values = problem.values
     return error
 

@@ -17,7 +17,6 @@ from orderwright.domain.public_model import PublicModel
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.values import Units
 
-# Give every new field a default, so that a client can read the responses of an older server.
 # Annotate a status with `OpenEnum`, so that a newer server can add values.
 
 T = TypeVar("T")
@@ -192,6 +191,7 @@ class Order(PublicModel):
     """What the payment provider has collected, before refunds. Includes a payment that the checkout captured."""
     refunded: int
     """The completed refunds of `captured`. `balance` also has the money outside the payment gateway."""
+    balance: OrderBalance
     lines: tuple[OrderLine, ...]
     parcels: tuple[Parcel, ...]
     returns: tuple[ReturnEntry, ...]
@@ -220,8 +220,6 @@ class Order(PublicModel):
     """The earliest `return_deadline` of the lines. Like `returnable`, it changes with time and not with `position`."""
     status_url: str | None = field(default=None, repr=False)
     """The signed link to the customer's page. None unless `customer` is set and the page is configured."""
-    balance: OrderBalance | None = None
-    """None only in the response of an older server."""
     ordered_at: datetime | None = None
     """When the customer ordered, if the shop submitted that. `placed_at` is when Orderwright accepted the order."""
     channel: str | None = None

@@ -40,12 +40,10 @@ def get_return_label(context: Context, *, order_id: Id, number: Number) -> Docum
     return Document(label.content, label.media_type)
 
 
-QUERIES = (
+OPERATIONS = (
     Operation("GET", "/orders/{order_id}/returns/{number}", Scope.READ, get_return),
     Operation("GET", "/orders/{order_id}/returns/{number}/label", Scope.PERSONAL_DATA, get_return_label),
     Operation("GET", "/returns", Scope.READ, list_returns),
-)
-COMMANDS = (
     command_operation(commands.CreateReturn, "/orders/{order_id}/create-return", Scope.ORDERS),
     command_operation(commands.ApproveReturn, "/orders/{order_id}/approve-return", Scope.ORDERS),
     command_operation(commands.RejectReturn, "/orders/{order_id}/reject-return", Scope.ORDERS),

@@ -16,27 +16,17 @@ from orderwright.application.api import (
     submission,
 )
 
-# The OpenAPI document follows this order. Four features appear twice to keep the order that was released.
-_TABLE = (
-    ("Orders", submission.OPERATIONS),
-    ("Orders", orders.QUERIES),
-    ("Parcels", shipping.QUERIES),
-    ("Returns", returns.QUERIES),
-    ("Stock", stock.QUERIES),
-    ("Events", events.OPERATIONS),
-    ("Orders", orders.COMMANDS),
-    ("Returns", returns.COMMANDS),
-    ("Parcels", shipping.COMMANDS),
-    ("Stock", stock.COMMANDS),
-    ("Dead letters", dead_letters.OPERATIONS),
-    ("Custom steps", custom_steps.COMMANDS),
-    ("Bundles", bundles.OPERATIONS),
-    ("Stock", stock.COUNT_AND_INCOMING_COMMANDS),
-    ("Stock", stock.INCOMING_QUERIES),
-    ("Orders", orders.CONTACT_OPERATIONS),
-    ("Orders", attention.QUERIES),
-)
+_BY_RESOURCE = {
+    "Orders": (*submission.OPERATIONS, *orders.OPERATIONS, *attention.OPERATIONS),
+    "Parcels": shipping.OPERATIONS,
+    "Returns": returns.OPERATIONS,
+    "Stock": stock.OPERATIONS,
+    "Events": events.OPERATIONS,
+    "Dead letters": dead_letters.OPERATIONS,
+    "Custom steps": custom_steps.OPERATIONS,
+    "Bundles": bundles.OPERATIONS,
+}
 
-OPERATIONS = {operation.name: operation for _, operations in _TABLE for operation in operations}
-RESOURCES = {operation.name: resource for resource, operations in _TABLE for operation in operations}
+OPERATIONS = {operation.name: operation for operations in _BY_RESOURCE.values() for operation in operations}
+RESOURCES = {operation.name: resource for resource, operations in _BY_RESOURCE.items() for operation in operations}
 """The section of the API reference for each operation name."""

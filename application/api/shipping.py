@@ -112,15 +112,13 @@ def print_slips(
     return context.backend.print_batches().slips(selection, actor=context.actor)
 
 
-QUERIES = (
+OPERATIONS = (
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, get_parcel),
     Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, get_parcel_label),
     Operation("GET", "/parcels", Scope.READ, list_parcels),
     Operation("GET", "/parcels-to-pull", Scope.READ, list_parcels_to_pull),
     Operation("GET", "/labels", Scope.PERSONAL_DATA, print_labels),
     Operation("GET", "/packing-slips", Scope.PERSONAL_DATA, print_slips),
-)
-COMMANDS = (
     command_operation(commands.ShipParcel, "/orders/{order_id}/ship", Scope.WAREHOUSE),
     command_operation(commands.ReportShortPick, "/orders/{order_id}/report-short-pick", Scope.WAREHOUSE),
     command_operation(commands.MarkReadyForPickup, "/orders/{order_id}/mark-ready-for-pickup", Scope.WAREHOUSE),

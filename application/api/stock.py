@@ -99,17 +99,13 @@ def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:
     return msgspec.convert(rows, tuple[StockLevel, ...], from_attributes=True)
 
 
-QUERIES = (
+OPERATIONS = (
     Operation("GET", "/stock", Scope.READ, list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, get_stock),
-)
-INCOMING_QUERIES = (Operation("GET", "/incoming-stock", Scope.READ, list_incoming_stock),)
-COMMANDS = (
+    Operation("GET", "/incoming-stock", Scope.READ, list_incoming_stock),
     command_operation(ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
     command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),
     command_operation(ReceiveDelivery, "/stock-deliveries", Scope.WAREHOUSE),
-)
-COUNT_AND_INCOMING_COMMANDS = (
     command_operation(CountStock, "/stock/{sku}/count", Scope.WAREHOUSE),
     command_operation(ExpectStock, "/stock/{sku}/expect", Scope.WAREHOUSE),
     command_operation(TransferStock, "/stock/{sku}/transfer", Scope.WAREHOUSE),

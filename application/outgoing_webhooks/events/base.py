@@ -52,20 +52,11 @@ class Line(Struct, frozen=True, omit_defaults=True):
     bundle_line_id: str | None = None
 
 
-class _LastFields(Struct, frozen=True, kw_only=True):
-    """The fields that come last in every payload about an order. This class exists only for that field order.
-
-    msgspec puts keyword-only fields after all others, even those of subclasses. `kw_only` applies to a whole class, so
-    `OrderPayload` cannot declare both these fields and `order_id`, which comes first.
-    """
-
-    original_order_id: str | None = None
-
-
-class OrderPayload(_LastFields, frozen=True):
+class OrderPayload(Struct, frozen=True, kw_only=True):
     """The base of all payloads about an order. `MessageBuilder` sets `original_order_id` for a replacement order."""
 
     order_id: str
+    original_order_id: str | None = None
 
 
 class ActorPayload(OrderPayload, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.values import Units
 
 
-class AcceptedOrder(ActorPayload, frozen=True):
+class AcceptedOrder(ActorPayload, frozen=True, kw_only=True):
     """`total` is in minor units."""
 
     total: int
@@ -20,7 +20,7 @@ class AcceptedOrder(ActorPayload, frozen=True):
     lines: list[Line]
 
 
-class OrderHold(ActorPayload, frozen=True):
+class OrderHold(ActorPayload, frozen=True, kw_only=True):
     """`reason` is a `HoldReason` value, and `name` is the name with which to release the hold.
 
     `rule_reason` is the hold rule's text, if the rule placed the hold. `holds` and `hold_names` list the reasons and
@@ -34,14 +34,14 @@ class OrderHold(ActorPayload, frozen=True):
     hold_names: list[str]
 
 
-class BackorderedOrder(ActorPayload, frozen=True):
+class BackorderedOrder(ActorPayload, frozen=True, kw_only=True):
     """`lines` has all units that the order waits for. `expected_on` is the day on which all are expected in stock."""
 
     lines: list[Line]
     expected_on: date | None = None
 
 
-class Cancellation(ActorPayload, frozen=True):
+class Cancellation(ActorPayload, frozen=True, kw_only=True):
     """`reason` is a `CancelReason` value. `partial` is true if the order still has units that are not cancelled."""
 
     reason: str
@@ -49,7 +49,7 @@ class Cancellation(ActorPayload, frozen=True):
     partial: bool
 
 
-class EditedOrder(ActorPayload, frozen=True):
+class EditedOrder(ActorPayload, frozen=True, kw_only=True):
     """`edit` counts from 1 within the order. A swap removes units and adds a line with the same `line_id`.
 
     `total` is the order's new total in minor units. Like the first total, it includes units that were cancelled.
@@ -62,14 +62,14 @@ class EditedOrder(ActorPayload, frozen=True):
     currency: str
 
 
-class RefusedEdit(ActorPayload, frozen=True):
+class RefusedEdit(ActorPayload, frozen=True, kw_only=True):
     """`reason` is `too_late`, `payment_failed`, `payment_changed` or `out_of_stock`."""
 
     edit: int
     reason: str
 
 
-class ClosedOrder(ActorPayload, frozen=True):
+class ClosedOrder(ActorPayload, frozen=True, kw_only=True):
     """The final outcome of an order."""
 
     outcome: OpenEnum[Outcome]
@@ -81,20 +81,29 @@ def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> Accept
         Line(line.number, line.line_id or None, line.sku, line.quantity, line.bundle or None)
         for line in placed.ordered_lines()
     ]
-    return AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
+    return AcceptedOrder(
+        order_id=placed.order_id, total=placed.total.amount, currency=placed.total.currency, lines=lines
+    )
 
 
 def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> OrderHold:
     event, active = envelope.event, view.order.holds
     name, reasons = event.name or event.reason, sorted({hold.reason.value for hold in active.values()})
     rule_reason = next((hold.rule_reason for hold in reversed(view.order.all_holds) if hold.name == name), "")
-    return OrderHold(decode_id(view.order_id), event.reason, reasons, name, rule_reason or None, sorted(active))
+    return OrderHold(
+        order_id=decode_id(view.order_id),
+        reason=event.reason,
+        holds=reasons,
+        name=name,
+        rule_reason=rule_reason or None,
+        hold_names=sorted(active),
+    )
 
 
 def _backordered(envelope: Envelope[order.FulfillmentPlanned], view: OrderView) -> BackorderedOrder:
     """`MessageBuilder` selects the plans that add backorders, and sets the date."""
     units = [backorder.units for backorder in view.order.backorders if backorder.units.quantity]
-    return BackorderedOrder(envelope.order_id or "", payload_lines(units, view))
+    return BackorderedOrder(order_id=envelope.order_id or "", lines=payload_lines(units, view))
 
 
 def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Cancellation | None:
@@ -103,7 +112,7 @@ def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Can
     ordered = sum(line.quantity for line in view.order.placed.lines)
     partial = sum(unit.quantity for unit in view.order.cancelled) < ordered
     lines = payload_lines(envelope.event.units, view)
-    return Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
+    return Cancellation(order_id=decode_id(view.order_id), reason=envelope.event.reason, lines=lines, partial=partial)
 
 
 def _edited(envelope: Envelope[order.OrderEdited], view: OrderView) -> EditedOrder:
@@ -120,11 +129,11 @@ def _edited(envelope: Envelope[order.OrderEdited], view: OrderView) -> EditedOrd
 
 
 def _edit_refused(envelope: Envelope[order.EditRefused], view: OrderView) -> RefusedEdit:
-    return RefusedEdit(decode_id(view.order_id), envelope.event.number, envelope.event.reason)
+    return RefusedEdit(order_id=decode_id(view.order_id), edit=envelope.event.number, reason=envelope.event.reason)
 
 
 def _closed(envelope: Envelope[order.OrderClosed | order.OutcomeCorrected], view: OrderView) -> ClosedOrder:
-    return ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
+    return ClosedOrder(order_id=decode_id(view.order_id), outcome=envelope.event.outcome)
 
 
 EVENT_TYPES = (

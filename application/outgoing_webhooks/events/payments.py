@@ -12,7 +12,7 @@ from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.payments.money_owed import money_owed, needs_review
 
 
-class PaymentChange(ActorPayload, frozen=True):
+class PaymentChange(ActorPayload, frozen=True, kw_only=True):
     """`amount` is in minor units. `reference` is the payment provider's ID, which several events can share.
 
     `edit` is set if the event concerns the second payment of that order edit.
@@ -25,7 +25,7 @@ class PaymentChange(ActorPayload, frozen=True):
     edit: int | None
 
 
-class MoneyOwed(ActorPayload, frozen=True):
+class MoneyOwed(ActorPayload, frozen=True, kw_only=True):
     """`amount` is all that is still open, in minor units, and `item` is the key for `settle-money-owed`.
 
     If nothing is owed any longer, they are 0 and null. **With `needs_review`, repay nothing automatically**: the amount
@@ -42,8 +42,14 @@ def money_owed_payload(view: OrderView) -> MoneyOwed:
     order_id = decode_id(view.order_id)
     for item in money_owed(view) if outside_account(view).owed_to_customer else ():
         if item.debt == "outside" and item.amount:
-            return MoneyOwed(order_id, item.amount.amount, item.amount.currency, item.key, needs_review(view))
-    return MoneyOwed(order_id, 0, view.placed.total.currency, item=None, needs_review=False)
+            return MoneyOwed(
+                order_id=order_id,
+                amount=item.amount.amount,
+                currency=item.amount.currency,
+                item=item.key,
+                needs_review=needs_review(view),
+            )
+    return MoneyOwed(order_id=order_id, amount=0, currency=view.placed.total.currency, item=None, needs_review=False)
 
 
 def _owed(_envelope: Envelope[Any], view: OrderView) -> MoneyOwed:
@@ -58,7 +64,14 @@ def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     reference = getattr(event, "reference", None) or getattr(event, "payment", None)
     edits = {decode_id(capture_id(view.order_id, number)): number for number in view.payment.surcharges}
     edit = edit_of(event) or edits.get(getattr(event, "fulfillment_id", ""))
-    return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
+    return PaymentChange(
+        order_id=decode_id(view.order_id),
+        amount=money.amount,
+        currency=money.currency,
+        reference=reference,
+        parcel=envelope.parcel,
+        edit=edit,
+    )
 
 
 OWED = EventType(

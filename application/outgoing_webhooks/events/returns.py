@@ -11,7 +11,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 
 
-class Return(OrderPayload, frozen=True):
+class Return(OrderPayload, frozen=True, kw_only=True):
     """`number` counts from 1 within the order. `reason` is a `ReturnReason` value."""
 
     number: int
@@ -20,7 +20,7 @@ class Return(OrderPayload, frozen=True):
     lines: list[Line]
 
 
-class ReturnLabel(OrderPayload, frozen=True):
+class ReturnLabel(OrderPayload, frozen=True, kw_only=True):
     """`number` identifies the return. Download the label file through the API."""
 
     number: int
@@ -28,7 +28,7 @@ class ReturnLabel(OrderPayload, frozen=True):
     tracking_number: str
 
 
-class ReturnReceipt(OrderPayload, frozen=True):
+class ReturnReceipt(OrderPayload, frozen=True, kw_only=True):
     """The units of this receipt only. `complete` is true if no more units of the return are expected."""
 
     number: int
@@ -38,7 +38,7 @@ class ReturnReceipt(OrderPayload, frozen=True):
     complete: bool
 
 
-class ReturnSettlement(OrderPayload, frozen=True):
+class ReturnSettlement(OrderPayload, frozen=True, kw_only=True):
     """`resolution` is `refund`, `replace` or `none`, and applies to `lines`.
 
     `refund` is the approved amount after `fee`, in minor units; `payment.refunded` reports its payment. For a claim,
@@ -59,14 +59,25 @@ class ReturnSettlement(OrderPayload, frozen=True):
 def _return(envelope: Envelope[Any], view: OrderView) -> Return:
     item = view.returns.require(envelope.event.number)
     lines = payload_lines(item.opened.units, view)
-    return Return(decode_id(view.order_id), item.opened.number, item.reason, item.opened.warehouse, lines)
+    return Return(
+        order_id=decode_id(view.order_id),
+        number=item.opened.number,
+        reason=item.reason,
+        warehouse=item.opened.warehouse,
+        lines=lines,
+    )
 
 
 def _return_label(envelope: Envelope[returns.ReturnLabelPurchased], view: OrderView) -> ReturnLabel | None:
     label = envelope.event
     if view.returns.require(label.number).status is returns.ReturnStatus.CANCELLED:
         return None
-    return ReturnLabel(decode_id(view.order_id), label.number, carrier_name(label.carrier), label.tracking)
+    return ReturnLabel(
+        order_id=decode_id(view.order_id),
+        number=label.number,
+        carrier=carrier_name(label.carrier),
+        tracking_number=label.tracking,
+    )
 
 
 def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView) -> ReturnReceipt:

@@ -10,7 +10,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
 
 
-class Parcel(OrderPayload, frozen=True):
+class Parcel(OrderPayload, frozen=True, kw_only=True):
     """`parcel` counts from 1. Digital goods have no warehouse. A parcel without tracking has no carrier or number."""
 
     parcel: int
