@@ -34,7 +34,7 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="the step's name")]
 Parcel = Annotated[
     int | None, typer.Option(help="the parcel's number, for a step before dispatch of an order with several", min=1)
 ]
-Reason = Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")]
+Reason = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
 COLUMNS = ["order_id", "name", "parcel", "status", "started_at", "deadline", "reason"]
 
 

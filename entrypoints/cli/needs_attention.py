@@ -24,7 +24,7 @@ app = group("attention", "List and resolve order problems that need an operator.
 ItemKey = Annotated[
     str, typer.Argument(metavar="ITEM", help="problem ID, shown after the order ID in `attention list`")
 ]
-Reason = Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")]
+Reason = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
 COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem", "action", "command"]
 
 

@@ -145,7 +145,7 @@ def save_label(
     order_id: OrderId,
     number: Number,
     path: Annotated[
-        Path | None, typer.Option("--file", "--output", help="file to save the return label to", dir_okay=False)
+        Path | None, typer.Option("--file", help="file to save the return label to", dir_okay=False)
     ] = None,
 ) -> None:
     """Save a return's label as a printable file. It contains the customer's address.

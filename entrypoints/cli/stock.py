@@ -96,8 +96,6 @@ def receive(  # noqa: PLR0913 - one parameter per option
     part: Annotated[
         str,
         typer.Option(
-            "--part",
-            "--key",
             help="ID of a further partial delivery under the same --delivery, such as the number of its delivery note",
             show_default=False,
         ),

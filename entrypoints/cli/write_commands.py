@@ -26,7 +26,6 @@ Key = Annotated[
     str,
     typer.Option(
         "--key",
-        "--command-id",
         help="idempotency key, such as ticket-17: if you repeat the command with the same key, the change "
         "is applied only once",
         show_default=False,

@@ -59,9 +59,7 @@ def _usage(param: Parameter) -> str:
     if isinstance(param, TyperArgument):
         name = param.metavar or param.name.upper()
         return f"`{name}{'...' if param.nargs == -1 and '...' not in name else ''}`"
-    primary, *aliases = param.opts
-    short = [alias for alias in aliases if not alias.startswith("--")]
-    names = " / ".join([", ".join([primary, *short]), *param.secondary_opts])
+    names = " / ".join([", ".join(param.opts), *param.secondary_opts])
     return f"`{names}`" if param.is_flag or param.count else f"`{names} {param.metavar or 'VALUE'}`"
 
 

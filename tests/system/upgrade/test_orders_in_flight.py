@@ -25,7 +25,7 @@ def test_unfinished_orders_finish_and_are_charged_once(empty_database, simulator
     environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
     old, new = checkout_release(SECOND_RELEASE, tmp_path / "old", environment), Program(tmp_path, environment)
     backordered = order_line(2, lines=[{"sku": "CUP", "quantity": 5, "amount": 500}])
-    cancel_one_unit = "orders cancel A-2 --line 1:1 --note duplicate --command-id ticket-1"
+    cancel_one_unit = "orders cancel A-2 --line 1:1 --note duplicate"
     run(old, "migrate up")
     run(old, "stock receive MAIN TEA 10 --delivery D-1")
     assert old.call("submit", "-", stdin=b"\n".join([order_line(0), order_line(1), backordered])).code == 0
@@ -33,14 +33,14 @@ def test_unfinished_orders_finish_and_are_charged_once(empty_database, simulator
     simulator.behave(latency_of={"capture": {"fixed_ms": 60_000}})
     with old.running("worker"):
         await_that(lambda: count_events(empty_database, "StockBackordered"), within_s=60)
-        run(old, cancel_one_unit)
+        run(old, f"{cancel_one_unit} --command-id ticket-1")
         await_that(lambda: count_events(empty_database, "LinesCancelled"), within_s=60)
         await_that(lambda: simulator.rows("SELECT amount FROM captures"), within_s=60)
     assert old.call("submit", "-", stdin=order_line(3)).code == 0
     simulator.reset()
 
     run(new, "migrate up")
-    run(new, cancel_one_unit)  # keys stored by the old release are still duplicates
+    run(new, f"{cancel_one_unit} --key ticket-1")  # keys stored by the old release are still duplicates
     run(new, "stock receive MAIN TEA 10 --delivery D-1")
     run(new, "orders release A-1 --note confirmed")
     run(new, "stock receive MAIN CUP 5 --delivery D-2")

@@ -239,7 +239,7 @@ def commands_die(run: Run) -> None:
     with run.load(8) as orders:
         run.await_started(4)
         for order in orders[:4]:
-            arguments = ("orders", "cancel", order["order_id"], "--command-id", f"cancel {order['order_id']}")
+            arguments = ("orders", "cancel", order["order_id"], "--key", f"cancel {order['order_id']}")
             crashed = run.shop.command_line.start(*arguments, **run.fail_points("before_command:kill"))
             assert crashed.wait(60) in {-9, 3, 0}
             assert run.command(*arguments) in {0, 3}

@@ -67,9 +67,9 @@ def test_requests_are_reviewed_and_a_cancelled_return_has_no_label(cli):
         cli("returns create o1 --all --requested")
         cli(f"returns {decision} o1 {number}")
     cli("returns buy-label o1 2")
-    assert "not bought yet" in cli("returns label o1 2 --output label.pdf", code=3).output
+    assert "not bought yet" in cli("returns label o1 2 --file label.pdf", code=3).output
     cli("returns cancel o1 2")
-    assert "must not be used" in cli("returns label o1 2 --output label.pdf", code=3).output
+    assert "must not be used" in cli("returns label o1 2 --file label.pdf", code=3).output
 
 
 def test_a_cancelled_exchange_is_refunded(shop, cli):
