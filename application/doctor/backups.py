@@ -38,7 +38,7 @@ def _disabled_units(status: BackupStatus) -> Iterator[Finding]:
     }
     if disabled := [unit for unit, is_enabled in units.items() if not is_enabled]:
         why = f"these units are installed but disabled: {', '.join(disabled)}"
-        yield Finding.warn("backup units", why, fix=f"run `sudo systemctl enable --now {' '.join(disabled)}`")
+        yield Finding.warn("systemd units", why, fix=f"run `sudo systemctl enable --now {' '.join(disabled)}`")
 
 
 def _only_other_clusters(status: BackupStatus) -> Finding:

@@ -5,15 +5,13 @@ from typing import Literal, Self
 
 State = Literal["ok", "warn", "fail"]
 
+# The alert state stores these names, so they cannot change. A new check uses its title as its name.
 _TITLES = {
     "append-only": "append-only events",
-    "audit": "missing jobs",
-    "backup units": "systemd units",
     "breakers": "circuit breakers",
     "dead messages": "unreadable messages",
     "discarded letters": "discarded dead letters",
     "etcd epochs": "etcd fencing tokens",
-    "event rights": "event privileges",
     "held money": "open authorizations",
     "hints": "incoming webhooks",
     "oldest run": "oldest job",
@@ -21,7 +19,6 @@ _TITLES = {
     "orphans": "orphaned jobs",
     "parcels under way": "parcels in transit",
     "planning": "stock allocation",
-    "pooler": "connection pooler",
     "promises": "guarantees",
     "provider events": "payment provider events",
     "schema repairs": "schema",
@@ -29,9 +26,7 @@ _TITLES = {
     "sent, not paid": "shipped, not paid",
     "shortfalls": "payment shortfalls",
     "stopped": "running processes",
-    "streams": "event streams",
     "work": "jobs",
-    "work list": "job queue",
 }
 
 _GUARANTEE_TITLES = {

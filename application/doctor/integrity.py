@@ -118,8 +118,8 @@ def _streams(broken: Sequence[str]) -> Finding:
     if broken:
         why = f"event versions are missing or duplicated in {', '.join(map(decode_id, broken))}"
         fix = "the events table was modified manually: restore it from a backup"
-        return Finding.fail("streams", why, fix=fix, promise="P15")
-    return Finding.ok("streams", "no event stream has gaps in its version numbers", promise="P15")
+        return Finding.fail("event streams", why, fix=fix, promise="P15")
+    return Finding.ok("event streams", "no event stream has gaps in its version numbers", promise="P15")
 
 
 def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:

@@ -81,7 +81,7 @@ def _processes(names: Sequence[str]) -> Finding:
 
 def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]:
     jobs = diagnosis.job_counts(unblocked)
-    yield Finding.ok("work list", f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead")
+    yield Finding.ok("job queue", f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead")
     if jobs.oldest_due_s > MAX_OVERDUE_S:
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
         fix = "start `orderwright run`, or a worker with `orderwright worker`"

@@ -14,7 +14,15 @@ DISABLE_TRIGGERS = "SET session_replication_role = replica"  # lets a superuser 
 def problems(program: Program, *arguments: str) -> dict[str, tuple[str, str]]:
     """Return {check: (guarantee, reason)} for all problems except those expected in the test environment."""
     report = program.call("doctor", "--json", *arguments).json()
-    expected = {"fsync", "synchronous_commit", "full_page_writes", "event rights", "master key", "gateway", "broker"}
+    expected = {
+        "fsync",
+        "synchronous_commit",
+        "full_page_writes",
+        "event privileges",
+        "master key",
+        "gateway",
+        "broker",
+    }
     expected.add("required settings")  # like "gateway", because these tests configure no services
     return {
         finding["check"]: (finding["promise"], finding["why"])
@@ -47,7 +55,7 @@ def test_version_gap_in_a_stream_is_reported(with_orders: Program, database: str
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute(DISABLE_TRIGGERS)
         connection.execute("UPDATE events SET version = 2 WHERE stream = 'order-A-3'")
-    assert problems(with_orders, "--verify-all")["streams"] == (
+    assert problems(with_orders, "--verify-all")["event streams"] == (
         "P15",
         "event versions are missing or duplicated in order-A-3",
     )

@@ -86,7 +86,7 @@ def test_installation_behind_a_session_proxy_without_fsync(proxied, tmp_path):
     environment = {"ORDERWRIGHT_ACCEPT_DATA_LOSS": "false", "ORDERWRIGHT_DURABLE_STORAGE": "true"}
     program = Program(tmp_path, {**environment, "DATABASE_URL": make_conninfo(proxied, options=f"{options}on")})
     install_and_submit(program)
-    assert not {"pooler", "fsync", "full_page_writes"} & problems(program).keys()
+    assert not {"connection pooler", "fsync", "full_page_writes"} & problems(program).keys()
     unsafe = program.call("submit", "o.jsonl", DATABASE_URL=make_conninfo(proxied, options=f"{options}off"))
     assert "(synchronous_commit = off)" in unsafe.err
 

@@ -18,7 +18,9 @@ WHERE l.locktype = 'advisory' AND a.datname = current_database()"""
 
 
 def pooler_check_states(program: Program) -> list[str]:
-    return [entry["state"] for entry in program.call("doctor", "--json").json() if entry["check"] == "pooler"]
+    return [
+        entry["state"] for entry in program.call("doctor", "--json").json() if entry["check"] == "connection pooler"
+    ]
 
 
 def test_orders_go_from_submission_to_delivery_behind_a_pooler(

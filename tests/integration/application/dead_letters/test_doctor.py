@@ -52,7 +52,7 @@ def test_discarded_dead_letter_is_a_warning_with_a_remedy(
         "the dead letter of o1/risk/0/1 was discarded: "
         "orderwright dlq restore --all-matching order=o1 --reason ..., or orderwright orders cancel o1"
     )
-    assert [finding.state for finding in health_checks(runtime).full_scans["audit"]()] == ["ok"]
+    assert [finding.state for finding in health_checks(runtime).full_scans["missing jobs"]()] == ["ok"]
     manager.restore([find_one(manager, "state=discarded").id], ADA)
     assert problems(runtime) == []
 

@@ -12,7 +12,7 @@ from tests.kit.postgres.backups import execute
 STREAM = "postgresql@17-main.service.wants/pg_receivewal@17-main.service"
 TIMER = "postgresql@17-main.service.wants/pg_basebackup@17-main.timer"
 OFF_SITE_TIMER = "timers.target.wants/orderwright-offsite.timer"
-DISABLED = {"backup units": "warn", "off-site copy": "warn"}
+DISABLED = {"systemd units": "warn", "off-site copy": "warn"}
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +52,7 @@ def install(tmp_path, monkeypatch):
         (["stamps/15-main", "stamps/17-main", TIMER], DISABLED | {"base backup": "ok"}),
         ([OFF_SITE_TIMER], DISABLED),
         (["destination"], DISABLED),
-        ([OFF_SITE_TIMER, "destination"], {"backup units": "warn"}),
+        ([OFF_SITE_TIMER, "destination"], {"systemd units": "warn"}),
     ],
 )
 def test_missing_parts_of_the_backup_are_reported(cluster, install, files, expected):
@@ -67,7 +67,7 @@ def test_a_disabled_trial_restore_and_reconciliation_are_named(cluster, install,
     links = [f"timers.target.wants/{timer}" for timer in timers[:enabled]]
     install(STREAM, TIMER, "orderwright-trial-restore@.timer", "orderwright-reconcile.timer", *links)
     findings = examine(backup_status.read_backup_status(cluster), datetime.now(UTC))
-    advice = "".join(finding.fix for finding in findings if finding.check == "backup units")
+    advice = "".join(finding.fix for finding in findings if finding.check == "systemd units")
     assert [timer for timer in timers if timer in advice] == timers[enabled:]
 
 

@@ -70,7 +70,7 @@ Open orders:
 
 def test_configuration_warnings_raise_no_alert() -> None:
     findings = [
-        Finding(check="event rights", state="warn", why="", fix=""),
+        Finding(check="event privileges", state="warn", why="", fix=""),
         Finding(check="dead letters", state="warn", why="3", fix="orderwright dlq list"),
         Finding(check="breaker mail", state="warn", why="open", fix=""),
         Finding(check="gateway", state="fail", why="down\nBcc: all", fix=""),
