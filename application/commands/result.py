@@ -1,14 +1,14 @@
 """The result of a command: its status and its effect on money and goods."""
 
 from collections.abc import Iterator
-from dataclasses import MISSING, dataclass, field, fields, replace
+from dataclasses import MISSING, dataclass, field, fields
 from datetime import date
 from enum import StrEnum
 from typing import Any
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.public_model import PublicModel, SchemaHandler, object_schema
-from orderwright.domain.text import Part, Text, TextValue, Wording, join, plural, values_of
+from orderwright.domain.text import Part, Text, TextValue, Wording, join, plural
 from orderwright.domain.values import Money, Units
 
 SUMMARY_LINES = 10
@@ -279,11 +279,6 @@ class CommandResult(PublicModel):
 
     def __repr__(self) -> str:
         return _repr_without_defaults(self)
-
-
-def public_result(result: CommandResult) -> CommandResult:
-    """Return a handler's result for a caller, with a plain `notice` and its `values`."""
-    return replace(result, notice=str(result.notice), values=values_of(result.notice))
 
 
 def require_effect(effect: Effect, expected: Effect | None) -> None:

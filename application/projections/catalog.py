@@ -5,7 +5,7 @@ projections an operator's command may change.
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 
 from orderwright.application.import_errors import describe_import_error
 from orderwright.application.ports.leases import LeaseRow
@@ -17,11 +17,11 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, Orderwright
 NO_PROJECTOR = "no projector holds its lease"
 
 
-def load_custom(paths: Iterable[str], built_in: Iterable[Projection], retired: Iterable[str]) -> list[Projection]:
+def load_custom(paths: Iterable[str], built_in: Iterable[Projection]) -> list[Projection]:
     """Import the projections that `paths` name. Raises `Misconfigured` if one fails to load or reuses a name."""
     custom = [_load(path) for path in dict.fromkeys(paths)]
     models = [*built_in, *custom]
-    names = Counter(f"projection name {name}" for name in [*retired, *(model.name for model in models)])
+    names = Counter(f"projection name {model.name}" for model in models)
     names.update(f"table name {table.name}" for model in models for table in model.tables)
     if repeated := [name for name, count in names.items() if count > 1]:
         raise Misconfigured(f"projections: the {repeated[0]} is already in use; choose another")
@@ -35,15 +35,6 @@ def require_unused(name: str, in_use: Iterable[Projection]) -> None:
             f"cannot drop the projection {name}, because it is in use. To drop a custom projection, first remove "
             "it from the `projections` setting. To keep the live tables and drop only their rebuild and rollback "
             "copies, use --keep-live"
-        )
-
-
-def require_tables(name: str, retired: Collection[str]) -> None:
-    """Raise `CommandRefused` for a read model that no longer has tables."""
-    if name in retired:
-        raise CommandRefused(
-            f"this command does not apply to {name}: that read model has no tables, because its data comes "
-            "directly from the events"
         )
 
 

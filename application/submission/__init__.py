@@ -7,7 +7,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from orderwright.application.submission.card_detection import contains_card_data as contains_card_data
     from orderwright.application.submission.card_detection import contains_card_number as contains_card_number
     from orderwright.application.submission.card_detection import mask_digits as mask_digits
     from orderwright.application.submission.encoding import MAX_BYTES as MAX_BYTES
@@ -35,7 +34,6 @@ else:
         "NOT_UTF8": "parse",
         "OrderSubmission": "schema",
         "Refusal": "refusal",
-        "contains_card_data": "card_detection",
         "contains_card_number": "card_detection",
         "content_hash": "to_event",
         "customer_identity": "to_event",

@@ -139,7 +139,7 @@ def count(context: RequestContext) -> ViewResult:
         picked = required_number(context.request, "picked", minimum=0, maximum=MAX_QUANTITY)
         details.append(f"You counted {command.quantity}, and {picked} more were picked or packed for orders.")
         command = replace(command, quantity=command.quantity + picked, packed_included=True)
-    elif included is False and "picked" in form:  # the forms of earlier releases lack the field
+    elif included is False:
         _require_scanned_parcels(context, command)
     return confirm_command(
         context,

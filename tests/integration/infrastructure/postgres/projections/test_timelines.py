@@ -1,14 +1,13 @@
-"""Tests backward compatibility after the `order_timeline` table was replaced by reading events directly."""
+"""The migration that drops the `order_timeline` table, because timelines come directly from the events."""
 
 import psycopg
 
-from orderwright.infrastructure.postgres.projections import PostgresRebuild, partition, status, verify
+from orderwright.infrastructure.postgres.projections import verify
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import NAMES, catch_up, execute
 
 MIGRATION = next((ROOT / "migrations").glob("*_timelines_from_events.sql"))
-NAME = ["order_timeline"]
 FORMER_TABLE = """
 CREATE TABLE order_timeline_v1 (
     order_id text, position bigint, at timestamptz, stream text, version integer, type text, summary text);
@@ -25,10 +24,3 @@ def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -
     assert execute(database, "SELECT to_regclass('order_timeline_v1')") == [(None,)]
     assert {name for (name,) in execute(database, "SELECT name FROM checkpoints")} == set(NAMES)
     assert verify(database) == []
-
-
-def test_retired_projection_name_is_accepted_and_ignored(database: str) -> None:
-    assert (status(database, NAME), partition(database, 4, NAME), verify(database, NAME)) == ([], [], [])
-    with PostgresRebuild(database, NAME) as rebuild:
-        assert len(set(rebuild.fill())) == 1
-        assert rebuild.switch() == []
