@@ -4,8 +4,6 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from orderwright.domain.redaction import unredacted
-
 
 class Event(Struct, frozen=True, gc=False):
     """A stored event. The class name and the field names are the stored names: never change them.
@@ -17,8 +15,6 @@ class Event(Struct, frozen=True, gc=False):
 
     SCHEMA: ClassVar[int] = 1
     """The schema number that new events are written with. All earlier numbers stay readable."""
-
-    __str__ = unredacted
 
 
 class TimelineEvent(Event, frozen=True):

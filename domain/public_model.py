@@ -10,8 +10,6 @@ from typing import Any, Protocol
 
 import msgspec
 
-from orderwright.domain.redaction import unredacted
-
 
 class SchemaHandler(Protocol):
     """The part of pydantic's `GetCoreSchemaHandler` that the models use."""
@@ -21,9 +19,6 @@ class SchemaHandler(Protocol):
 
 class PublicModel:
     __slots__ = ()
-
-    def __str__(self) -> str:
-        return unredacted(self)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the fields as JSON values. Times become ISO 8601 text, and bytes become Base64 text."""

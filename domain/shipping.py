@@ -97,9 +97,6 @@ class LabelDocument(Struct, frozen=True, kw_only=True):
     media_type: LabelMediaType
     content: bytes
 
-    def __repr__(self) -> str:
-        return f"LabelDocument({self.media_type}, {len(self.content)} bytes)"
-
 
 def describe_cost(cost: Money) -> str:
     """Return a label's cost for the timeline. Zero means that the carrier gave no price."""

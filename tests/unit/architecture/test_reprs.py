@@ -1,4 +1,4 @@
-"""Find the types that hold personal data or a secret by the names of their fields, and check their reprs."""
+"""Find the types that hold personal data or a secret by the names of their fields, and check their `repr()` and `str()`."""
 
 import re
 
@@ -31,6 +31,7 @@ NOT_SENSITIVE = {
     "Wording.text",
     "_Tracking.company",
 }
+STR_IS_THE_VALUE = {"Mailbox"}
 ALSO_SENSITIVE = {
     "Address": {"name", "region"},
     "AddressRow": {"name", "region"},
@@ -46,6 +47,7 @@ ALSO_SENSITIVE = {
     "LabelFile": {"base64"},
     "Mailbox": {"local_part", "domain"},
     "NewAddress": {"name", "region"},
+    "NotifyCustomer": {"facts"},
     "OrderSubmission": {"fields"},
     "Person": {"fields"},
     "Preview": {"first_orders", "details", "sections"},
@@ -76,7 +78,8 @@ def shows(cls, name):
         instance = object.__new__(concrete)
         for key, value in values.items():
             object.__setattr__(instance, key, value)
-    return CANARY in repr(instance) + pretty_repr(instance)
+    text = "" if cls.__name__ in STR_IS_THE_VALUE else str(instance)
+    return CANARY in text + repr(instance) + pretty_repr(instance)
 
 
 def sensitive_fields():

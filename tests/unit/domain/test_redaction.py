@@ -1,4 +1,4 @@
-"""A redacted repr changes no other text, and no hash."""
+"""Redaction covers `repr()` and `str()`, and changes no stored value or hash."""
 
 from hashlib import sha256
 from inspect import signature
@@ -18,9 +18,9 @@ OPTIONAL = "region=None, postal_code=None, company=None, street2=None"
 COMPLETE = f"Address(name='Recipient', street='1 Main Street', city='Oslo', country='NO', {OPTIONAL})"
 
 
-def test_only_the_repr_is_redacted():
-    assert str(ADDRESS) == COMPLETE
-    assert COMPLETE in f"{Person(ship_to=ADDRESS)}"
+def test_only_the_text_is_redacted():
+    assert str(ADDRESS) == repr(ADDRESS)
+    assert ADDRESS.street not in f"{Person(ship_to=ADDRESS)}"
     assert msgspec.to_builtins(ADDRESS) == FIELDS
     assert repr(ADDRESS) == f"Address(name=<redacted>, street=<redacted>, city=<redacted>, country='NO', {OPTIONAL})"
 
@@ -38,11 +38,9 @@ def test_only_the_repr_is_redacted():
         StepOrder,
     ],
 )
-def test_the_text_of_an_object_includes_the_redacted_objects_in_it(kind):
+def test_the_text_of_an_object_hides_the_redacted_objects_in_it(kind):
     value = kind(**dict.fromkeys(signature(kind).parameters, ADDRESS))
-    assert "<redacted>" not in str(value)
-    assert COMPLETE in f"{value}"
-    assert ADDRESS.street not in repr(value)
+    assert ADDRESS.street not in f"{value} {value!s} {value!r}"
 
 
 def test_the_digest_of_a_confirmation_covers_redacted_fields():
