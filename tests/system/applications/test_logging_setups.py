@@ -9,8 +9,7 @@ import pytest
 
 from orderwright import Client
 from tests.kit.checker.decryption import MASTER_KEY
-from tests.kit.docs.page import Page
-from tests.kit.orders import order_document
+from tests.kit.orders import BERLIN, order_document
 from tests.kit.program import COMMAND, Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
@@ -37,25 +36,19 @@ SETUPS = {
         structlog.configure([stdlib.ProcessorFormatter.wrap_for_formatter], logger_factory=stdlib.LoggerFactory())
         handler = logging.StreamHandler()
         handler.setFormatter(stdlib.ProcessorFormatter(processor=structlog.dev.ConsoleRenderer()))
-        logging.root.addHandler(handler)
+        logging.basicConfig(handlers=[handler], force=True)
     """,
     "forced basicConfig": "logging.basicConfig(level=logging.INFO, force=True)",
-    "own handler": "logging.getLogger('shop').addHandler(logging.StreamHandler(sys.stdout))",
-    "no handlers": "logging.config.dictConfig({'version': 1, 'root': {'handlers': []}})",
+    "own handler": """
+        logging.getLogger("shop").addHandler(logging.StreamHandler(sys.stdout))
+        logging.getLogger("shop").propagate = False
+    """,
+    "no handlers": """
+        logging.config.dictConfig({"version": 1, "disable_existing_loggers": False, "root": {"handlers": []}})
+    """,
     "rich": """
         from rich.logging import RichHandler
         logging.basicConfig(level="INFO", handlers=[RichHandler(rich_tracebacks=True)], force=True)
-    """,
-    "replaced handler": """
-        [replaced] = logging.root.handlers
-        logging.root.handlers[:] = [logging.StreamHandler()]
-        logging.root.handlers[0].filters = replaced.filters
-    """,
-    "handler subclass": """
-        class Console(logging.StreamHandler):
-            def emit(self, record):
-                super().emit(record)
-        logging.root.addHandler(Console())
     """,
     "bridge to structlog": """
         class Bridge(logging.Handler):
@@ -78,26 +71,30 @@ SETUPS = {
             return record
         logging.setLogRecordFactory(create)
     """,
-    "failing handler": "logging.getLogger('orderwright').addHandler(logging.Handler())",
+    "failing handler": "logging.getLogger('orderwright.exceptions').addHandler(logging.Handler())",
+    "console on our logger": """
+        logging.config.dictConfig({
+            "version": 1,
+            "disable_existing_loggers": False,
+            "handlers": {"console": {"class": "rich.logging.RichHandler", "rich_tracebacks": True}},
+            "loggers": {"orderwright": {"handlers": ["console"], "propagate": True}},
+        })
+    """,
+    "bridge to loguru": """
+        from loguru import logger
+        class Intercept(logging.Handler):
+            def emit(self, record):
+                logger.opt(exception=record.exc_info).log(record.levelname, record.getMessage())
+        logging.basicConfig(handlers=[Intercept()], level=0, force=True)
+    """,
+    "queue": """
+        import queue
+        records = queue.SimpleQueue()
+        listener = logging.handlers.QueueListener(records, *logging.root.handlers)
+        logging.root.handlers[:] = [logging.handlers.QueueHandler(records)]
+        listener.start()
+    """,
 }
-QUEUE = """
-import queue
-from rich.logging import RichHandler
-
-class Unformatted(logging.handlers.QueueHandler):
-    def prepare(self, record):
-        return record
-
-class Last(logging.Handler):
-    def handle(self, record):
-        if record.name == "orderwright":
-            print("the listener has the record", flush=True)
-            queue.SimpleQueue().get()  # blocks its thread forever
-
-records = queue.SimpleQueue()
-consoles = [*logging.root.handlers, logging.StreamHandler(), RichHandler(rich_tracebacks=True)]
-logging.handlers.QueueListener(records, *consoles, Last()).start()
-"""
 EVERY_COMMIT = {"only the factory", "processor formatter", "no handlers"}
 STEP = """
 from orderwright import CustomStep
@@ -112,6 +109,15 @@ def book(order, key):
 step = CustomStep("erp", before="authorize", run=book, personal_data=True)
 """
 IMPORTS = "import logging.config, logging.handlers, sys, structlog\nfrom structlog import processors, stdlib\n"
+LOGGING_ADAPTER = """
+import logging
+from orderwright import adapters
+
+class Risk:
+    def assess(self, request):
+        logging.getLogger(__name__).info("sending %s", request)
+        raise adapters.Transient("the service is down")
+"""
 RULE_ADAPTER_AND_PROJECTION = """
 from orderwright import Projection, Table, events, handles
 
@@ -170,29 +176,39 @@ def assert_our_lines_are_unchanged(log):
     [(name, True) for name in SETUPS]
     + [pytest.param(name, False, marks=() if name in EVERY_COMMIT else pytest.mark.night) for name in SETUPS],
 )
-def test_each_line_appears_once(program, client, name, at_import):
-    log = run_step(program, client, SETUPS[name], at_import=at_import, until="standard-line")
+def test_each_line_appears_once_and_only_sentry_gets_the_message(program, client, name, at_import):
+    setup = sentry_setup() + dedent(SETUPS[name])
+    log = run_step(program, client, setup, at_import=at_import, until="standard-line")
+    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
     assert [log.count(text) for text in ("standard-line", "structured-line", "erp_document")] == [1, 1, 1], log
     assert_our_lines_are_unchanged(log)
 
 
-@pytest.mark.parametrize("handler", ["logging.handlers.QueueHandler", "Unformatted"])
-def test_a_queued_handler_blocks_no_step_and_only_sentry_gets_the_message(program, client, handler):
-    setup = f"{sentry_setup()}{QUEUE}logging.root.handlers[:] = [{handler}(records)]"
-    log = run_step(program, client, setup, until="the listener has the record")
-    assert "StepFailed" in {type(envelope.event).__name__ for envelope in client.events(order_id="A/1")}
+def test_a_dict_config_that_disables_existing_loggers_affects_neither_later_loggers_nor_sentry(program, client):
+    setup = "logging.getLogger('orderwright.exceptions')\nlogging.config.dictConfig({'version': 1})"
+    log = run_step(program, client, sentry_setup() + setup)
     assert "standard-line" in log
+    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
+
+
+@pytest.mark.parametrize("at_import", [True, False])
+def test_a_redacting_processor_in_configure_once_applies(program, client, at_import):
+    setup = """
+        def redact(logger, method, entry):
+            return entry | {"erp_document": "hidden"}
+        structlog.configure_once([redact, processors.KeyValueRenderer()])
+    """
+    assert "erp_document='hidden'" in run_step(program, client, setup, at_import=at_import)
+
+
+def test_an_adapter_that_logs_its_request_logs_no_personal_data(program, client):
+    (program.folder / "shop.py").write_text(LOGGING_ADAPTER)
+    client.submit(order_document("A/1", email=EMAIL, ship_to=BERLIN))
+    with program.running("worker", ORDERWRIGHT_RISK_SERVICE="shop:Risk") as worker:
+        worker.await_output("sending AssessRisk(")
+        log = worker.stop().err
     assert EMAIL not in log
-    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
-
-
-@pytest.mark.parametrize("handler", ["logging.handlers.QueueHandler", "Unformatted"])
-def test_a_sentry_handler_behind_a_queue_gets_the_exception(program, client, handler):
-    sentry = sentry_setup().replace("event_level=logging.ERROR", "event_level=None")
-    queue = QUEUE.replace("*consoles,", "*consoles, sentry_sdk.integrations.logging.EventHandler(),")
-    setup = f"{sentry}{queue}logging.root.handlers[:] = [{handler}(records)]"
-    assert EMAIL not in run_step(program, client, setup, until="the listener has the record")
-    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
+    assert BERLIN["street"] not in log
 
 
 def test_orders_continue_while_the_log_disk_is_full(program, client):
@@ -234,18 +250,19 @@ def test_the_shop_can_use_the_rich_tracebacks_of_structlog(program, client):
     assert "KeyError" in run_step(program, client, setup, PYTHONUTF8="1")  # the variable starts a new interpreter
 
 
-def test_without_propagation_only_sentry_gets_the_record(program, client):
-    advice = Page("docs/how-to/logging.md").span("logging.getLogger")
-    run_step(program, client, f"{sentry_setup()}logging.root.addHandler(logging.FileHandler('shop.log'))\n{advice}")
-    assert "custom code" not in (program.folder / "shop.log").read_text()
-    assert [message for message, _ in sentry_events(program.folder)] == [EMAIL]
-
-
-def test_a_handler_of_the_shop_gets_the_record_and_formats_it_without_the_message(program, client):
-    run_step(program, client, "logging.root.addHandler(logging.FileHandler('shop.log'))")
-    text = (program.folder / "shop.log").read_text()
+def test_only_the_handlers_of_the_trackers_logger_get_the_exception(program, client):
+    setup = """
+        class Tracker(logging.FileHandler):
+            def format(self, record):
+                return f"{super().format(record)}: {record.exc_info[1]}"
+        for name in ("root", "orderwright", "orderwright.exceptions"):
+            logging.getLogger(name).addHandler(Tracker(f"{name}.txt"))
+    """
+    run_step(program, client, setup)
+    assert [(program.folder / name).read_text() for name in ("root.txt", "orderwright.txt")] == ["", ""]
+    text = (program.folder / "orderwright.exceptions.txt").read_text()
     assert "order_id=A/1 step=erp" in text
-    assert text.endswith("in book\nValueError\n")
+    assert text.endswith(f"in book\nValueError: {EMAIL}\n")
 
 
 @pytest.mark.parametrize(

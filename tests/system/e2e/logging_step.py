@@ -6,7 +6,7 @@ from orderwright import CustomStep
 
 
 def _book(_order, _key):
-    logging.getLogger("shop").info("booking the order", extra={"ledger_id": 7})
+    logging.getLogger(__name__).info("booking the order", extra={"ledger_id": 7})
     raise ValueError("unknown cost center")
 
 

@@ -29,6 +29,7 @@ def test_a_steps_lines_appear_but_its_exceptions_message_only_in_development(
         log = process.log.read_text()
     entries = [json.loads(line) for line in log.splitlines() if line.endswith("}")]
     assert next(entry["extra"] for entry in entries if entry["event"] == "booking the order") == {"ledger_id": 7}
-    assert {entry.get("logger") for entry in entries if entry["level"] in {"debug", "info"}} == {None, "shop"}
+    loggers = {entry.get("logger") for entry in entries if entry["level"] in {"debug", "info"}}
+    assert loggers == {None, "tests.system.e2e.logging_step"}
     with_message = {entry["event"] for entry in entries if "unknown cost center" in str(entry)}
     assert with_message == ({"custom code raised an exception", "a call failed"} if is_development else set())
