@@ -61,5 +61,5 @@ def advise_on_unassigned(name: str) -> str:
 def _load(path: str) -> Projection:
     try:
         return instantiate(import_object(path))
-    except Exception as error:  # third-party code can raise anything
+    except (Exception, SystemExit) as error:  # the constructor can raise anything
         raise Misconfigured(f"projections: {path} cannot be loaded: {describe_import_error(error)}") from error

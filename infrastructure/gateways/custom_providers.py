@@ -55,6 +55,10 @@ def describe(service: Service, path: str) -> ProviderDescription:
             parse = declared.webhooks(_options(declared.name, settings)) if declared.webhooks else None
         return partial(_parse_webhook, declared.name, parse) if parse else None
 
+    def open_listing(listing: Callable[[Any], PaymentListing], proxy: AdapterProxy) -> PaymentListing:
+        with _loading(service, path):
+            return _CheckedListing(listing, proxy)
+
     return ProviderDescription(
         name=declared.name,
         service=service,
@@ -63,7 +67,7 @@ def describe(service: Service, path: str) -> ProviderDescription:
         validate=partial(_validate, declared.validate) if declared.validate else None,
         webhooks=webhooks,
         initial_settings={"sync_payments": True} if declared.checkout_prefixes or declared.listing else {},
-        listing=partial(_CheckedListing, declared.listing) if declared.listing else None,
+        listing=partial(open_listing, declared.listing) if declared.listing else None,
         test_payment=partial(_with_own_adapter, declared.test_payment) if declared.test_payment else None,
         account=partial(_account, declared),
         may_share_adapter=declared is not target,
