@@ -13,7 +13,7 @@ from functools import partialmethod
 from typing import ClassVar
 
 from orderwright.application.diagnostics.log_fields import Entry, Throttle, allowed_fields
-from orderwright.application.diagnostics.log_records import LOGGER_NAME, make_record
+from orderwright.application.diagnostics.log_records import LOGGER_NAME, is_for_trackers, make_record, send_to_trackers
 
 _throttle = Throttle()
 
@@ -26,9 +26,15 @@ def get_logger(name: str | None = None) -> "Logger":
 def log_to_application(level: int, entry: Entry) -> None:
     """Pass an entry to the application's `logging` setup, as any library does."""
     logger = logging.getLogger(entry.pop("logger", LOGGER_NAME))
-    if logger.isEnabledFor(level) and _throttle.allows(entry):
-        with suppress(OSError):  # a `FileHandler` raises if it cannot open its file
-            logger.handle(make_record(logger, level, allowed_fields(entry)))
+    if not (logger.isEnabledFor(level) and _throttle.allows(entry)):
+        return
+    entry = allowed_fields(entry)
+    if is_for_trackers(entry):
+        send_to_trackers(level, entry)
+        entry = entry | {"exc_info": None}
+        level = min(level, logging.WARNING)  # Sentry would make a second event of a second error
+    with suppress(OSError):  # a `FileHandler` raises if it cannot open its file
+        logger.handle(make_record(logger, level, entry))
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,7 @@ from structlog.typing import EventDict, Processor
 from orderwright.application.diagnostics import shop_logs
 from orderwright.application.diagnostics.log_fields import Entry, Throttle, allowed_fields
 from orderwright.application.diagnostics.log_policy import log_messages, owns_process
-from orderwright.application.diagnostics.log_records import send_to_trackers
+from orderwright.application.diagnostics.log_records import is_for_trackers, send_to_trackers
 from orderwright.application.diagnostics.log_streams import LineWriter, open_standard_error
 from orderwright.application.diagnostics.logger import Logger
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
@@ -66,11 +66,10 @@ class _OwnLog:
     def write(self, level: int, entry: Entry) -> None:
         if level < self._min_level or not self._throttle.allows(entry):
             return
-        is_for_trackers = "exception" in entry and "exc_info" in entry
-        printed = entry | {"exc_info": None} if is_for_trackers else entry
+        printed = entry | {"exc_info": None} if is_for_trackers(entry) else entry
         with suppress(OSError, ValueError):  # a redirected stream can be full or closed
             self._logger.log(level, **printed)
-        if is_for_trackers:
+        if is_for_trackers(entry):
             send_to_trackers(level, allowed_fields(entry))
 
 

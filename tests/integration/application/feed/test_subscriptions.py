@@ -1,10 +1,12 @@
 """Test event feed subscriptions on PostgreSQL: checkpoints, handler errors and takeover by another consumer."""
 
 import asyncio
+import logging
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from logging.handlers import BufferingHandler
 
 import psycopg
 import pytest
@@ -91,8 +93,10 @@ def test_a_handler_error_is_reported_and_skips_nothing(subscription, store):
     assert store.open_feed().subscriptions()[0].error is None
 
 
-def test_run_retries_the_failed_event_before_later_ones(subscription, caplog):
+def test_run_retries_the_failed_event_before_later_ones(subscription, caplog, monkeypatch):
     seen = []
+    tracker = BufferingHandler(capacity=10)
+    monkeypatch.setattr(logging.getLogger("orderwright.exceptions"), "handlers", [tracker])
 
     def handle(envelope):
         seen.append(envelope.order_id)
@@ -103,8 +107,9 @@ def test_run_retries_the_failed_event_before_later_ones(subscription, caplog):
         await_that(lambda: "C" in seen)
     assert seen == list("ABBC")
     assert "in handle\nConnectionError" in caplog.text
-    [record] = [record for record in caplog.records if record.exc_info]
-    assert (record.name, record.order_id, str(record.exc_info[1])) == ("orderwright", "B", "receiver is down")
+    assert [(record.levelname, record.exc_info) for record in caplog.records if record.exc_text] == [("WARNING", None)]
+    [record] = tracker.buffer
+    assert (record.levelname, record.order_id, str(record.exc_info[1])) == ("ERROR", "B", "receiver is down")
 
 
 def test_a_running_consumer_follows_a_skip_during_its_backoff_and_a_rewind_while_idle(subscription, mover, monkeypatch):
