@@ -50,7 +50,7 @@ class DashboardServer:
     def submit(self, documents: list[bytes]) -> None:
         """Submit order documents and wait until processing is idle."""
         with OrderProducer.connect(self.database) as producer:
-            outcomes = list(producer.submit_many(documents))
+            outcomes = producer.submit_many(documents)
         assert len(outcomes) == len(documents)
         await_that(self.is_idle, within_s=120)
 

@@ -1,10 +1,9 @@
 """Check the outcomes and exceptions that the docstrings of `OrderProducer` describe."""
 
 import re
-import subprocess
-import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from uuid import uuid4
 
 import psycopg
 import pytest
@@ -14,6 +13,7 @@ from orderwright import Accepted, AlreadyKnown, OrderProducer, OrderwrightError,
 from tests.kit.corpus import document
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.servers.ports import reserve_port
+from tests.kit.waiting import await_that
 
 
 @pytest.fixture(autouse=True)
@@ -44,45 +44,38 @@ def test_each_order_gets_its_documented_outcome(database: str) -> None:
     assert placed(database) == ["SHOP-1", "SHOP-2"]
 
 
-def test_submit_many_is_lazy(database: str) -> None:
+def test_submit_many_stores_every_order_although_the_program_stops_at_the_first_refusal(database):
+    orders = [document(order_id=f"P-{number}", currency="Euro" if number == 3 else "EUR") for number in range(250)]
     with OrderProducer.connect() as producer:
-        outcomes = producer.submit_many(document(order_id=f"P-{number}") for number in range(150))
-        assert placed(database) == []
-        next(outcomes)
-        assert len(placed(database)) == 100
+        assert any(isinstance(outcome, Refused) for outcome in producer.submit_many(orders))
+    assert len(placed(database)) == 249
 
 
-@pytest.mark.parametrize(
-    ("statements", "code", "report"),
-    [
-        ("with producer: outcomes = producer.submit_many(orders)", 1, "Misconfigured"),
-        ("outcomes = producer.submit_many(orders); producer.close()", 1, "Misconfigured"),
-        ("producer.submit_many(orders)", 0, "RuntimeWarning"),
-        ("outcomes = producer.submit_many(orders)", 0, "RuntimeWarning"),
-    ],
-)
-def test_a_script_that_never_reads_the_outcomes_is_told_so(database, statements, code, report):
-    start = f"import orderwright; producer = orderwright.OrderProducer.connect(); orders = [{document()!r}]"
-    result = subprocess.run(
-        [sys.executable, "-c", f"{start}\n{statements}"], capture_output=True, text=True, check=False
-    )
-    assert result.returncode == code
-    assert result.stderr.count(f"{report}: OrderProducer.submit_many sent no order") == 1
-    assert placed(database) == []
+@pytest.mark.parametrize(("sender", "batch_size"), [(OrderProducer, 100), (orderwright.Client, 500)])
+def test_a_failed_batch_says_how_to_continue(tmp_path, database, sender, batch_size):
+    orders = [document(order_id=f"P-{number}") for number in range(batch_size + 10)]
 
+    def is_closed():
+        try:
+            connection.submit(document(order_id=f"PROBE-{uuid4()}"))
+        except orderwright.IntakeClosed:
+            return True
+        return False
 
-def test_a_forked_child_does_not_report_the_result_that_its_parent_reads(database):
-    script = f"""
-import os, orderwright
-with orderwright.OrderProducer.connect() as producer:
-    outcomes = producer.submit_many([{document(order_id="SHOP-1")!r}])
-    if os.fork():
-        assert os.wait()[1] == 0
-        list(outcomes)
-"""
-    result = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert "submit_many" not in result.stderr
-    assert placed(database) == ["SHOP-1"]
+    def orders_until_the_intake_closes():
+        yield from orders[:-5]
+        runner.run("orderwright settings set intake_open=false --reason stocktaking")
+        await_that(is_closed)
+        yield from orders[-5:]
+
+    with command_runner(tmp_path, database) as runner:
+        advice = f"stopped after {batch_size} order.* Submit all the orders again"
+        with sender.connect() as connection, pytest.raises(orderwright.IntakeClosed, match=advice):
+            connection.submit_many(orders_until_the_intake_closes())
+        runner.run("orderwright settings set intake_open=true --reason done")
+    with sender.connect() as connection:
+        outcomes = connection.submit_many(orders)
+    assert [type(outcome) for outcome in outcomes] == [AlreadyKnown] * batch_size + [Accepted] * 10
 
 
 def submit(url: str | None = None, **changes: object) -> None:

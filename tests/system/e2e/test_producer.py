@@ -58,7 +58,7 @@ def test_producer_needs_only_a_url(url: str, database: str, program: Program, em
         with pytest.raises(Refusal, match="different content"):
             producer.submit(document(order_id="P-1", note="other"))
         orders = [document(order_id=f"P-{number}") for number in range(1, 151)]
-        outcomes = list(producer.submit_many([*orders, document(order_id="P-0", total=1)]))
+        outcomes = producer.submit_many([*orders, document(order_id="P-0", total=1)])
         reply_to = getattr(producer._transport.current(), "_reply_to", None)
     assert [type(outcome) for outcome in outcomes] == [AlreadyKnown, *[Accepted] * 149, Refused]
     assert sorted(stored(database)) == sorted(f"P-{number}" for number in range(1, 151))

@@ -346,7 +346,7 @@ def test_a_producer_gets_the_order_id_through_the_broker(harness: IntakeHarness,
 
 def test_a_producer_submits_many(harness: IntakeHarness, producer: OrderProducer) -> None:
     orders = [document(order_id=f"A{number}") for number in range(250)]
-    outcomes = list(producer.submit_many([*orders, document(total=1), orders[0]]))
+    outcomes = producer.submit_many([*orders, document(total=1), orders[0]])
     assert [type(outcome) for outcome in outcomes] == [Accepted] * 250 + [Refused, AlreadyKnown]
     assert len(harness.store.orders()) == 250
 
@@ -404,7 +404,7 @@ def test_database_transport_retries_until_its_timeout() -> None:
 def test_an_order_for_the_database_is_parsed_once() -> None:
     producer = OrderProducer(DatabaseTransport(new_intake(FaultyStore()), lambda: None))
     with patch.object(order_producer, "parse_order", wraps=order_producer.parse_order) as parse:
-        outcomes = list(producer.submit_many([document(), b"{}", document(order_id="SHOP-2")]))
+        outcomes = producer.submit_many([document(), b"{}", document(order_id="SHOP-2")])
     assert [type(outcome) for outcome in outcomes] == [Accepted, Refused, Accepted]
     assert parse.call_count == 3
 
