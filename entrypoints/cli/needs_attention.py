@@ -79,7 +79,7 @@ def settle(
     reason: Reason,
     amount: Annotated[
         str | None,
-        typer.Option(help="what you paid, as a decimal (4.90) or in minor currency units (490); by default, all of it"),
+        typer.Option(help="what you paid, with its decimal places (5.00, not 5); by default, all of it"),
     ] = None,
     keep_rest: Annotated[
         bool, typer.Option("--keep-rest", help="the shop keeps what `--amount` leaves, which otherwise stays owed")
@@ -94,7 +94,7 @@ def settle(
         paid = None
         if amount is not None:
             currency = runtime.handler(dry_run=cli.dry_run).currency(encoded)
-            paid = parse_amount(cli, amount, currency)
+            paid = parse_amount(amount, currency)
         request = SettleMoneyOwed(order_id, item=item, note=note, amount=paid, keep_rest=keep_rest)
         result = apply(cli, runtime, request)
     return report(cli, request, result)

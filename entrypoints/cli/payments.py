@@ -31,9 +31,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     ] = False,
     amount: Annotated[
         str | None,
-        typer.Option(
-            help="amount to refund, as a decimal (5.00) or in minor currency units such as cents (500)",
-        ),
+        typer.Option(help="amount to refund, with its decimal places (5.00, not 5)"),
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="refund everything that can still be refunded")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
@@ -53,7 +51,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
-        minor_units = None if amount is None else parse_amount(cli, amount, handler.currency(encoded))
+        minor_units = None if amount is None else parse_amount(amount, handler.currency(encoded))
         earlier = latest_refund_of(handler.load_view(encoded), minor_units) if minor_units and not cli.key else None
         request = RefundOrder(
             order_id,
@@ -154,7 +152,7 @@ def keep_excess(
     cli: Cli,
     *,
     order_id: OrderId,
-    amount: Annotated[str, typer.Option(help="the whole excess, as a decimal (0.20) or in minor currency units (20)")],
+    amount: Annotated[str, typer.Option(help="the whole excess, with its decimal places, such as 0.20")],
     note: Note = "",
 ) -> int:
     """Keep what a customer paid beyond the open amount, so that it is no longer listed as money owed."""
@@ -163,7 +161,7 @@ def keep_excess(
     encoded = parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         currency = runtime.handler(dry_run=cli.dry_run).currency(encoded)
-        request = KeepExcess(order_id, amount=parse_amount(cli, amount, currency), note=parse_note(note))
+        request = KeepExcess(order_id, amount=parse_amount(amount, currency), note=parse_note(note))
         result = apply(cli, runtime, request)
     return report(cli, request, result)
 

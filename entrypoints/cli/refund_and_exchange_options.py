@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns.events import EarlierRefunds, Resolution
 from orderwright.entrypoints.cli.arguments import Note, parse_id, parse_note, read_input
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.write_commands import apply, report
+from orderwright.entrypoints.cli.write_commands import apply, parse_amount, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.command import OrderCommand
@@ -124,16 +123,6 @@ def parse_texts(options: list[str] | None) -> dict[int, str]:
     return texts
 
 
-def parse_fee(text: str, currency: str) -> int:
-    """Return minor units. Decimal places are required, because `5` is 0.05 for `--amount` but 5.00 in the dashboard."""
-    from orderwright.application.amounts import parse_exact_decimal
-
-    if (fee := parse_exact_decimal(text, currency)) is None:
-        places = EXPONENTS[currency]
-        raise Usage(f"--fee {text}: write the fee in {currency} with {places} decimal places, such as {5:.{places}f}")
-    return fee
-
-
 def read_address(path: Path | None) -> "Address | None":
     from orderwright.application.submission import parse_ship_to
 
@@ -145,6 +134,7 @@ def execute_with_fee(cli: Cli, build: Callable[..., "OrderCommand"], order_id: s
     encoded = parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
-        request = build(order_id, fee=0 if fee is None else parse_fee(fee, handler.currency(encoded)))
+        minor_units = 0 if fee is None else parse_amount(fee, handler.currency(encoded), option="--fee")
+        request = build(order_id, fee=minor_units)
         result = apply(cli, runtime, request)
     return report(cli, request, result)

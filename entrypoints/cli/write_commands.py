@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Annotated, Protocol, TypeVar
 
 import typer
 
-from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
@@ -117,27 +116,14 @@ def confirm(effect: str, *, answer: str, prompt: str) -> None:
         raise Usage("the confirmation did not match; nothing was changed")
 
 
-def parse_amount(cli: Cli, text: str, currency: str, *, option: str = "--amount") -> int:
-    """Return an option's amount in minor units. Raises `Usage` if the user does not confirm an ambiguous one.
+def parse_amount(text: str, currency: str, *, option: str = "--amount", advice: str = "") -> int:
+    """Return an option's amount in minor units. Raises `Usage`, whose message ends with `advice`."""
+    from orderwright.application.amounts import parse_exact_decimal
 
-    A number without decimal places means minor units here, but major units in the dashboard. A person at a terminal
-    must therefore confirm it, while a script only gets a note.
-    """
-    from orderwright.application.amounts import parse_decimal_or_minor_units
-    from orderwright.application.queries.display_formatting import format_money
-
-    amount = parse_decimal_or_minor_units(text, currency, option)
-    places = EXPONENTS[currency]
-    if not (places and amount and text.strip().isdecimal()):
-        return amount
-    meaning = format_money(amount, currency)
-    cli.echo(
-        f"note: {option} {amount} means {meaning}, because it has no decimal places; "
-        f"for {format_money(amount * 10**places, currency)}, write {amount}.{'0' * places}"
-    )
-    if cli.is_interactive and not cli.dry_run and not typer.confirm(f"Continue with {meaning}?", err=True):
-        raise Usage("the amount was not confirmed; nothing was changed")
-    return amount
+    try:
+        return parse_exact_decimal(text, currency)
+    except CommandRefused as error:
+        raise Usage(f"{option}: {error.reason}{advice}") from None
 
 
 def execute(cli: Cli, command: "OrderCommand") -> int:

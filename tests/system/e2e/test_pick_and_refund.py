@@ -76,7 +76,7 @@ def test_refunds_are_idempotent_and_failures_become_dead_letters(
         place(program, tmp_path, 1)
         await_that(lambda: order(program)["outcome"] == "delivered")
         assert program.call("payments", "refund", "A-1").code == 2
-        assert program.call("payments", "refund", "A-1", "--amount", "1,0").code == 3
+        assert program.call("payments", "refund", "A-1", "--amount", "1,0").code == 2
         keyed_refund = ("payments", "refund", "A-1", "--line", "1:1", "--reason", "returned", "--key", "ticket-1")
         assert "refund EUR 3.33" in program.call(*keyed_refund).err
         assert "already refunded" in program.call(*keyed_refund).err
@@ -101,5 +101,5 @@ def test_refunds_are_idempotent_and_failures_become_dead_letters(
         paid = ("--happened", "--reference", "SEPA-17", "--reason", "bank transfer")
         assert program.call("dlq", "resolve", str(dead_letter["id"]), *paid).code == 0
         assert order(program)["payment"] == "refunded"
-        assert program.call("payments", "refund", "A-1", "--amount", "1").code == 3
+        assert program.call("payments", "refund", "A-1", "--amount", "0.01").code == 3
     assert simulator.summary()["refunded"] == {"EUR": 1500}

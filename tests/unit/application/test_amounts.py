@@ -1,4 +1,4 @@
-"""Each released amount grammar keeps its meaning."""
+"""Each amount grammar reads what its documentation says."""
 
 from functools import partial
 
@@ -13,7 +13,6 @@ TEXTS = ("5", "5.5", "5.50", "1,040.50", "1,040")
 @pytest.mark.parametrize(
     ("parse", "expected"),
     [
-        (amounts.parse_decimal_or_minor_units, [5, None, 550, None, None]),
         (amounts.parse_exact_decimal, [None, None, 550, None, None]),
         (amounts.parse_major_units, [500, 550, 550, None, None]),
         (partial(amounts.parse_grouped_amount, location="Amount"), [500, 550, 550, 104050, 104000]),
@@ -33,13 +32,13 @@ def test_grammar_matches_the_table_in_the_module_docstring(parse, expected):
 @pytest.mark.parametrize(
     ("currency", "accepted", "refused"),
     [
-        ("EUR", {"20": 20, "20.00": 2000, "20,00": 2000}, ("20.0", "20.001", "20.", "1.000", "-20.00", "2e3")),
+        ("EUR", {"0": 0, "20.00": 2000, "20,00": 2000}, ("20", "20.0", "20.001", "20.", "1.000", "-20.00", "2e3")),
         ("JPY", {"20": 20}, ("20.00", "1,000")),
-        ("KWD", {"20": 20, "20.000": 20000}, ("20.00", "20.0000")),
+        ("KWD", {"20.000": 20000}, ("20", "20.00", "20.0000", "1,000")),
     ],
 )
-def test_the_amount_option_needs_all_decimal_places_of_the_currency_or_none(currency, accepted, refused):
-    assert {text: amounts.parse_decimal_or_minor_units(text, currency) for text in accepted} == accepted
+def test_an_option_needs_all_decimal_places_of_the_currency(currency, accepted, refused):
+    assert {text: amounts.parse_exact_decimal(text, currency) for text in accepted} == accepted
     for text in refused:
-        with pytest.raises(CommandRefused, match=f"for 5 {currency}"):
-            amounts.parse_decimal_or_minor_units(text, currency)
+        with pytest.raises(CommandRefused, match=f"write the amount in {currency}"):
+            amounts.parse_exact_decimal(text, currency)

@@ -8,8 +8,6 @@ from typer.testing import CliRunner
 from orderwright import commands as c
 from orderwright.application.commands import handler
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.refund_and_exchange_options import parse_fee
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
@@ -88,11 +86,6 @@ def test_nothing_is_assumed_about_goods_or_money(cli):
 
 def test_a_fee_needs_the_decimal_places_of_its_currency(cli):
     assert "such as 5.00" in cli("parcels refund o1 --problem damaged --fee 5", code=2).output
-    valid = {"5.00 EUR": 500, "4,95 EUR": 495, "0 EUR": 0, "500 JPY": 500, "1.250 KWD": 1250}
-    assert {text: parse_fee(*text.split()) for text in valid} == valid
-    for text in ("500 EUR", "5.0 EUR", "1.000 EUR", "-5.00 EUR", "5.00 JPY", "1,000 KWD"):
-        with pytest.raises(Usage):
-            parse_fee(*text.split())
 
 
 def test_a_returned_parcel_can_be_restocked_without_compensation(shop, cli):
