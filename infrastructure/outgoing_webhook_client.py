@@ -15,9 +15,10 @@ from http.client import HTTPException
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 from urllib3.connection import HTTPConnection, HTTPSConnection
-from urllib3.exceptions import HTTPError, InvalidHeader, LocationParseError
-from urllib3.util import Retry, Url, parse_url
+from urllib3.exceptions import HTTPError, LocationParseError
+from urllib3.util import Url, parse_url
 
+from orderwright.application.concurrency.retry_after import parse_retry_after
 from orderwright.application.ports.outgoing_webhooks import Response
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
@@ -88,16 +89,15 @@ class HttpWebhookClient:
         connection.timeout = TIMEOUT_S
         headers = {**self._headers, **headers}
         connection.request("POST", self._url.request_uri, body, headers, preload_content=False, decode_content=False)
-        response, reusable, retry_after_s = connection.getresponse(), False, None
+        response = connection.getresponse()
+        reusable = False
         with suppress(*_NETWORK_ERRORS):  # only the status matters; the body is read to reuse the connection
             response.read(MAX_RESPONSE_BYTES)
             reusable = response.isclosed()
         if not reusable:
             response.close()
             connection.close()
-        if header := response.headers.get("Retry-After"):
-            with suppress(InvalidHeader, ValueError, OverflowError):
-                retry_after_s = float(Retry().parse_retry_after(header))
+        retry_after_s = parse_retry_after(response.headers.get("Retry-After", ""))
         # The summary is stored, and `doctor` recognizes "HTTP 410", so its format must not change.
         return Response(response.status, f"HTTP {response.status}", retry_after_s)
 

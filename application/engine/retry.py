@@ -23,6 +23,7 @@ from pathlib import PurePath
 from traceback import walk_tb
 
 from orderwright.application.breakers.model import Breaker
+from orderwright.application.concurrency.retry_after import MAX_RETRY_AFTER_S
 from orderwright.domain import errors
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Job, Step
@@ -34,7 +35,6 @@ OVER_BUDGET_DELAY_S = 20.0  # approximate delay of retries over the budget; long
 REASON_LIMIT = 500
 _MAX_FRAMES = 5
 _ORIGIN_PREFIX = " (raised at "
-MAX_RETRY_AFTER_S = 86_400.0
 MIN_DELAY_S = 0.05
 MISSING_STEP_DELAY_S = 5.0  # average delay until any worker, with or without the step, can claim the job again
 

@@ -14,6 +14,7 @@ from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.concurrency.retry_after import parse_retry_after
 from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
@@ -54,8 +55,7 @@ class HttpTransport:
             raise CommandRefused(f"the request is larger than {MAX_REQUEST_BYTES:,} bytes; split it into smaller ones")
         deadline = time.monotonic() + timeout
         while (response := self._send(operation, request, key, deadline)).status == 429:
-            header = response.headers.get("Retry-After", "")
-            delay = max(1, int(header)) if header.isdecimal() else 1
+            delay = max(1.0, parse_retry_after(response.headers.get("Retry-After", "")) or 0.0)
             if time.monotonic() + delay >= deadline:
                 raise RateLimited("the API token has reached its rate limit; try again later", retry_after_s=delay)
             time.sleep(delay)

@@ -4,12 +4,11 @@ The exception type tells the worker what to do next, such as retry later or move
 response is malformed, the worker must assume that the service may have executed the request.
 """
 
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from typing import NoReturn, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
+from orderwright.application.concurrency.retry_after import parse_retry_after
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.outside_text import is_code, quote
 from orderwright.infrastructure.gateways.card_number_masking import CARD_NUMBER, mask_card_numbers
@@ -17,8 +16,6 @@ from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.responses import Problem
 
 M = TypeVar("M")
-
-MAX_RETRY_AFTER_S = 86_400.0
 
 
 def parse(response: HttpResponse, expected: TypeAdapter[M]) -> M:
@@ -123,13 +120,5 @@ def _parse_problem(response: HttpResponse) -> Problem | None:
 
 
 def retry_after_s(response: HttpResponse) -> float | None:
-    """Parse Retry-After (seconds or an HTTP date) into seconds. Return None if it is missing or invalid."""
-    text = response.headers.get("retry-after", "").strip()
-    if text.isascii() and text.isdigit() and len(text) < 12:
-        return min(float(text), MAX_RETRY_AFTER_S)
-    try:
-        retry_at = parsedate_to_datetime(text)
-        delay_s = (retry_at - datetime.now(UTC)).total_seconds()
-    except (ValueError, TypeError, OverflowError):
-        return None
-    return min(max(delay_s, 0.0), MAX_RETRY_AFTER_S)
+    """Return the delay that the response requests, or None."""
+    return parse_retry_after(response.headers.get("retry-after", ""))

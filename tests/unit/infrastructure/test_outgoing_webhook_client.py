@@ -85,6 +85,12 @@ def client(receiver):
         yield client
 
 
+@pytest.mark.parametrize(("header", "delay_s"), [("2.0", 2), ("Fri Dec 31 23:59:59 2100", 86_400), ("soon", None)])
+def test_the_response_has_the_requested_delay(receiver, client, header, delay_s):
+    receiver.respond, receiver.headers = lambda _: 429, {"Retry-After": header}
+    assert client.post(b"{}", {}).retry_after_s == delay_s
+
+
 def test_redirect_is_a_failure(receiver, client):
     receiver.respond, receiver.headers = lambda _: 307, {"Location": receiver.url, "Retry-After": "soon"}
     assert not client.post(b"{}", {}).ok

@@ -10,7 +10,7 @@ import ssl
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import httptools
@@ -218,12 +218,34 @@ def test_retry_after_header_is_honored(status: str) -> None:
     assert caught.value.retry_after_s == 120
 
 
-def test_retry_after_may_be_a_date_and_is_bounded() -> None:
-    date = "Fri, 31 Dec 2100 23:59:59 GMT"
+@pytest.mark.parametrize(
+    ("header", "delay_s"),
+    [
+        ("2.0", 2),
+        ("0.5", 0.5),
+        ("9" * 400, 86_400),
+        ("Fri, 31 Dec 2100 23:59:59 GMT", 86_400),
+        ("Fri Dec 31 23:59:59 2100", 86_400),
+        ("Sunday, 06-Nov-94 08:49:37 GMT", 0),
+        ("-1", None),
+        ("nan", None),
+        ("Fri, 31 Dec 99999999999999999999 23:59:59 GMT", None),
+    ],
+    ids=lambda value: str(value)[:30],
+)
+def test_retry_after_may_be_a_fraction_or_a_date_and_is_bounded(header, delay_s):
+    script = respond_with(http_response(PROBLEM, status="429 Too Many Requests", more=f"retry-after: {header}\r\n"))
+    with scripted_server(script) as server, pytest.raises(RateLimited) as caught:
+        call(server)
+    assert caught.value.retry_after_s == delay_s
+
+
+def test_a_retry_after_date_without_a_zone_is_utc():
+    date = (datetime.now(UTC) + timedelta(hours=1)).ctime()
     script = respond_with(http_response(PROBLEM, status="429 Too Many Requests", more=f"retry-after: {date}\r\n"))
     with scripted_server(script) as server, pytest.raises(RateLimited) as caught:
         call(server)
-    assert caught.value.retry_after_s == 86_400
+    assert caught.value.retry_after_s == pytest.approx(3600, abs=60)
 
 
 def test_429_without_retry_after_is_rate_limited() -> None:
