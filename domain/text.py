@@ -10,10 +10,12 @@ without them. So does storing it in an event. Call `str` before returning a text
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from typing import NamedTuple, Self
+from typing import NamedTuple, Self, TypeGuard
 
 from orderwright.domain.public_model import PublicModel
 from orderwright.domain.values import Money, format_money
+
+_MAX_PART_LENGTH = 2000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,6 +114,14 @@ def render(text: str, spell: Callable[[TextValue | Wording], str]) -> str:
     return "".join(part if isinstance(part, str) else spell(part) for part in parts_of(text))
 
 
+def shorten(text: str) -> str:
+    """Omit the middle of each part that is too long for a sentence, as it is when it repeats an oversized input."""
+    parts = parts_of(text)
+    if not any(map(_is_oversized, parts)):
+        return text
+    return Text(*(f"{part[:200]} [...] {part[-200:]}" if _is_oversized(part) else part for part in parts))
+
+
 def product(sku: str, quantity: int | None = None) -> str:
     """Return `CUP` or `2 x CUP` for a decoded SKU."""
     return Text(TextValue(text=sku if quantity is None else f"{quantity} x {sku}", sku=sku, quantity=quantity))
@@ -151,3 +161,7 @@ def upper_first(text: str) -> str:
             return Text(Wording(*(words[:1].upper() + words[1:] for words in first)), *rest)
         case _:
             return text
+
+
+def _is_oversized(part: Part) -> TypeGuard[str]:
+    return isinstance(part, str) and len(part) > _MAX_PART_LENGTH
