@@ -8,9 +8,8 @@ from babel import Locale
 
 from orderwright.application.settings.startup_settings import LegalLink, Settings
 from orderwright.application.translations.catalogs import Translator
+from orderwright.domain.town_line import town_line
 from orderwright.domain.values import Address
-
-_POSTAL_CODE_LAST = frozenset({"AU", "CA", "GB", "IE", "IN", "NZ", "US"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,9 +42,3 @@ def address_lines(address: Address, locale: Locale) -> list[str]:
     country = locale.territories.get(address.country, address.country)
     lines = (address.company, address.name, address.street, address.street2, town, country)
     return [line for line in lines if line]
-
-
-def town_line(city: str, region: str | None, postal_code: str | None, country: str) -> str:
-    """Return the city, region and postal code in the order that the country's post uses."""
-    parts = (city, region, postal_code) if country in _POSTAL_CODE_LAST else (postal_code, city, region)
-    return " ".join(filter(None, parts))

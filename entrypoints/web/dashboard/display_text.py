@@ -9,7 +9,6 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import STEPS, describe_service, in_words, spaced
 from orderwright.application.queries.job_descriptions import describe_job, describe_key
-from orderwright.application.translations.shop_details import town_line
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import CancelReason, SettledElsewhere
 from orderwright.domain.outside_text import PLACEHOLDER
@@ -17,6 +16,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.text import Text, join, parts_of
+from orderwright.domain.town_line import town_line
 from orderwright.domain.values import NO_ADDRESS
 
 __all__ = [

@@ -17,6 +17,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility, order_charges
 from orderwright.domain.returns import ParcelProblem, Resolution, ReturnReason, ReturnStatus
+from orderwright.domain.town_line import town_line
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
 from orderwright.entrypoints.web.dashboard.formatting import money
@@ -279,7 +280,9 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
     for number, text in (command.texts or {}).items():
         yield f"Line {number} gets the text “{text}”."
     if command.address:
-        address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
+        to = command.address
+        town = town_line(to.city, to.region, to.postal_code, to.country)
+        address = ", ".join(filter(None, (to.name, to.company, to.street, to.street2, town, to.country)))
         yield f"The replacement ships to {address}."
 
 

@@ -111,6 +111,12 @@ def test_the_page_names_the_store_of_a_pickup_and_the_address_for_a_return(shop)
     assert "north" not in page
 
 
+def test_a_slip_for_puerto_rico_has_the_postal_code_last(shop):
+    town = {"city": "San Juan", "region": "PR", "postal_code": "00901", "country": "PR"}
+    shop.order(CUPS, ship_to={"name": "Ana Rivera", "street": "1 Calle Luna", **town})
+    assert "San Juan PR 00901" in slip_of(shop, {})
+
+
 def test_a_slip_has_the_shop_s_date_the_sender_and_return_instructions(shop):
     shop.order(CUPS, language="de")
     slip = slip_of(shop, DETAILS | {"time_zone": "Europe/Berlin", "return_window_days": 1})

@@ -36,7 +36,7 @@ def test_orders_show_includes_the_address_and_notes(program: Program, tmp_path: 
     assert "--note: must have a visible character" in program.call("orders", "hold", "A-1", "--note", "\x1b[2J").err
     program.call("orders", "hold", "A-1", "--note", "waits for a call")
     shown = program.call("orders", "show", "A-1").out
-    assert "Ada, Weg 1, 50667, Köln, DE" in shown
+    assert "Ada, Weg 1, 50667 Köln, DE" in shown
     assert "Ring at the neighbour's" in shown
     assert "waits for a call" in shown
     placed, held = program.call("orders", "show", "A-1", "--json").json()["events"]
