@@ -75,7 +75,6 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     repaid_by_choice: bool = False  # staff chose how to repay, as with store credit; shops' templates may read it
     is_repayment: bool = False  # staff repaid outside the gateway, so no bank may be involved
     has_cash_on_delivery: bool = False
-    is_builtin_only: bool = False  # the shop has not said that a custom mail service knows this template
     refunds_difference: bool = False  # the customer has paid more than the total after a cancellation or an edit
     is_label_coming: bool = False  # the customer gets a prepaid label for the return
     approval: Literal["", "may_wait", "is_unsent"] = ""

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from typing import Any
 
 from pydantic import SecretStr
@@ -25,6 +26,7 @@ from orderwright.infrastructure.gateways.provider import (
     ProviderDescription,
 )
 from orderwright.infrastructure.gateways.router import GatewayRouter, handover_method
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 HTTP_MAX_CONCURRENCY = 256
 SYNC_REQUIRED = (
@@ -145,7 +147,9 @@ class Services:
 
     def notifier(self) -> outside.Notifier:
         """Build the customer notification adapter."""
-        notifier: outside.Notifier = self._adapter("mail", http.HttpNotifier, {"none": offline_adapters.NoMail})
+        links = TrackingLinks(self._settings.tracking_url, self._settings.tracking_urls)
+        over_http = partial(http.HttpNotifier, links=links)
+        notifier: outside.Notifier = self._adapter("mail", over_http, {"none": offline_adapters.NoMail})
         return notifier
 
     def risk(self) -> outside.RiskAssessor:

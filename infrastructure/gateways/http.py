@@ -1,22 +1,28 @@
 """HTTP adapters for five external services: fraud check, payment gateway, carrier, warehouse and email.
 
 Each adapter has its own connection pool. The adapters send the shop's IDs, such as order IDs, unchanged. They also send
-idempotency keys unchanged. An adapter never retries a failed request, because the job queue schedules all retries.
+idempotency keys unchanged. The job queue schedules all retries of failed requests.
 """
 
 from collections.abc import Callable
 from datetime import UTC, datetime
+from http import HTTPStatus
 
 from msgspec.structs import replace
 
 from orderwright.domain import id_encoding, outside
+from orderwright.domain.carrier_names import common_carrier_name
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import http_endpoints, requests
 from orderwright.infrastructure.gateways.checkout_payments import UnreturnedPayment
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
 from orderwright.infrastructure.gateways.responses import CHECKOUT_STATE, Health
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
+
+_OPTIONAL_FACTS = frozenset({"carrier", "tracking_url"})
 
 
 class _HttpAdapter:
@@ -182,15 +188,43 @@ class HttpWarehouse(_HttpAdapter):
 
 
 class HttpNotifier(_HttpAdapter):
+    def __init__(self, pool: http_endpoints.Transport, *, links: TrackingLinks | None = None) -> None:
+        super().__init__(pool)
+        self._links = links or TrackingLinks()
+
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
-        """Send a notification. Omit values that the first release did not send, so that a retry is identical."""
+        """Send an email. If the service has stored this key without the optional facts, return its stored response.
+
+        An attempt whose response was lost can lack those facts, for example if staff name the carrier only afterward.
+        A key conflict does not show whether the service accepted that attempt, but repeating its body does. Both
+        requests have the same key, so the service sends at most one email.
+        """
+        facts = self._facts(request)
+        required = {name: text for name, text in facts.items() if name not in _OPTIONAL_FACTS}
+        response = self._send(request, facts)
+        if response.status == HTTPStatus.CONFLICT and required != facts:
+            response = self._send(request, required)
+        return parse(response, http_endpoints.NOTIFY.response_type).to_domain()
+
+    def _facts(self, request: outside.NotifyCustomer) -> dict[str, str]:
+        """Return the template variables, with the same carrier name and tracking link as in a built-in email."""
+        facts = dict(request.facts)
+        carrier = facts.get("carrier", "")
+        url = self._links.url_for(carrier, facts.get("tracking", ""), facts.get("tracking_url", ""))
+        if carrier:
+            facts["carrier"] = common_carrier_name(carrier)
+        if url:
+            facts["tracking_url"] = url
+        return facts
+
+    def _send(self, request: outside.NotifyCustomer, facts: dict[str, str]) -> HttpResponse:
         body = requests.Notify(
             order_id=id_encoding.decode_id(request.order_id),
             customer_id=require_decrypted(request.person).customer_id,
             template=request.template,
-            facts={name: text for name, text in request.facts if name not in {"carrier", "tracking_url"}},
+            facts=facts,
         )
-        return http_endpoints.NOTIFY.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.NOTIFY.send(self._pool, request.key, body)
 
 
 def _label_body(request: outside.BuyLabel) -> requests.BuyLabel:

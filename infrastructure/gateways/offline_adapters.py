@@ -18,8 +18,6 @@ from orderwright.domain.values import Money
 class NoMail:
     """No-op notifier for shops that send their own customer emails."""
 
-    knows_all_templates = True
-
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified:
         """Report success without sending anything."""
         return outside.CustomerNotified(message_id=f"none:{request.key}")

@@ -163,5 +163,13 @@ class Notify(TypedDict):
 
     order_id: OrderId
     customer_id: CustomerId
-    template: Annotated[str, Field(description="Email template name", examples=["parcel_shipped"])]
-    facts: Annotated[dict[str, str], Field(description="Template variables", examples=[{"tracking": "1Z999"}])]
+    template: Annotated[str, Field(description="Email template name", examples=["parcel_shipped", "amount_changed"])]
+    facts: Annotated[
+        dict[str, str],
+        Field(
+            description="Template variables. Ignore those that you do not use. `parcel_shipped` has `tracking`, and "
+            "`carrier` and `tracking_url` if they are known. `amount_changed` has `amount` (what is still to pay, in "
+            "minor units) and `currency`",
+            examples=[{"tracking": "1Z999", "carrier": "UPS", "tracking_url": "https://carrier.example/1Z999"}],
+        ),
+    ]

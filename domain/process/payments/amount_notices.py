@@ -81,7 +81,7 @@ def _new_edits(before: OrderView, view: OrderView) -> list[EditRequested]:
 
 
 def _has_own_email(before: OrderView, view: OrderView) -> bool:
-    if "amount_changed" in view.placed.letters:  # custom mail services and the plain design state no amount there
+    if "amount_changed" in view.placed.letters:  # the shop's own emails about edits and cancellations state no amount
         return False
     return view.order.cancellations > before.order.cancellations or bool(_new_edits(before, view))
 

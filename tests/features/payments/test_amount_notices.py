@@ -9,6 +9,7 @@ from orderwright import commands as c
 from orderwright.application.orders.emails import order_emails
 from orderwright.application.payments.refund_commands import WithdrawRefund
 from orderwright.domain.errors import Poison
+from orderwright.domain.outside import Refused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.context import Context
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -163,8 +164,8 @@ def test_a_notice_after_a_restore_is_no_duplicate_of_a_lost_one(shop):
     assert first.messages[-1]["Message-ID"] != second.messages[-1]["Message-ID"]
 
 
-@pytest.mark.parametrize(("letters", "statuses"), [((), ["not_sent"]), (("amount_changed",), ["sent", "sent"])])
-def test_a_custom_mail_service_gets_notices_only_if_the_shop_enables_them(letters, statuses):
+@pytest.mark.parametrize(("letters", "statuses"), [((), ["sent"]), (("amount_changed",), ["sent", "sent"])])
+def test_a_custom_mail_service_gets_notices_and_can_ask_for_one_after_a_cancellation(letters, statuses):
     with closing(Shop.with_backups(Policy(sender="person", letters=letters))) as shop:
         place(shop)
         shop.do(payment(400))
@@ -172,6 +173,16 @@ def test_a_custom_mail_service_gets_notices_only_if_the_shop_enables_them(letter
         emails = order_emails(shop.view("o1"))
         assert [email.status for email in emails if email.description == "new amount to pay"] == statuses
         assert not shop.items()
+
+
+def test_a_notice_that_was_recorded_as_not_enabled_is_not_sent_later(shop):
+    place(shop)
+    with patch.object(shop.router.mail, "notify", return_value=Refused(code="not_enabled")):
+        shop.do(payment(400))
+    shop.restart()
+    shop.ship()
+    assert [row["template"] for row in shop.ledger("mails")] == ["parcel_shipped"]
+    assert not shop.items()
 
 
 def test_an_unknown_template_fails_instead_of_sending_another_email(shop):
