@@ -21,9 +21,9 @@ _COLUMNS = (
 )
 
 
-def read_bundles(path: Path) -> tuple[dict[str, list[BundleComponent]], list[str]]:
+def read_bundles(path: Path, *, encoding: str | None = None) -> tuple[dict[str, list[BundleComponent]], list[str]]:
     """Return the components by bundle, and warnings. Raises `CommandRefused` with the line of an invalid row."""
-    table = Table(path, _COLUMNS)
+    table = Table(path, _COLUMNS, encoding=encoding)
     bundles = dict[str, list[BundleComponent]]()
     for sku, component in table.read(lambda rows: _parse(table, rows)):
         bundles.setdefault(sku, []).append(component)

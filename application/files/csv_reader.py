@@ -93,7 +93,15 @@ class Row(NamedTuple):
 class Table:
     """A CSV or XLSX file with a header row. The format is detected; titles and blank rows are skipped."""
 
-    def __init__(self, path: Path | MemoryFile, columns: Sequence[Column], *, max_rows: int | None = None) -> None:
+    def __init__(
+        self,
+        path: Path | MemoryFile,
+        columns: Sequence[Column],
+        *,
+        encoding: str | None = None,
+        max_rows: int | None = None,
+    ) -> None:
+        self._encoding = encoding
         self._max_rows = max_rows
         self._skipped: list[str] = []
         self._path = path
@@ -159,7 +167,7 @@ class Table:
 
     def _rows(self) -> Iterator[Row]:
         needs_several_cells = sum(column.required for column in self._columns) > 1
-        with self.open(table_lines(self._path), allow_footnote=needs_several_cells) as (header, rows):
+        with self.open(table_lines(self._path, self._encoding), allow_footnote=needs_several_cells) as (header, rows):
             known = header.indexes.values()
             others = [(i, name or f"column {i + 1}") for i, name in enumerate(header.names) if i not in known]
             self.header = header
@@ -192,7 +200,8 @@ class Table:
             return False
         separators = set()
         is_certain = False
-        with Table(self._path, self._columns).open(table_lines(self._path), allow_footnote=True) as (_, rows):
+        text = table_lines(self._path, self._encoding)
+        with Table(self._path, self._columns).open(text, allow_footnote=True) as (_, rows):
             for _, cells in rows:
                 if match := _THREE_ZEROS.fullmatch(cells[index]):
                     separators.add(match[2])

@@ -41,13 +41,13 @@ _FORMAT_CODES = re.compile(r"\[[^\[\]]*\]|[_*].|General|E[+-]0+$|;.*", re.IGNORE
 _FORMAT_LITERAL = re.compile(r'[^\W\d]|[-/1-9]|0[\\" ]+\.?"?0')  # as in 000-000, "A"0 and 00\.00
 
 
-def table_lines(path: Path | MemoryFile) -> TextLines:
+def table_lines(path: Path | MemoryFile, encoding: str | None = None) -> TextLines:
     """Return the lines of a CSV file, or of a workbook's first sheet. A pipe cannot be a workbook."""
     if path.is_file():
         with path.open("rb") as file:
             if file.read(4) in SIGNATURES:
                 return XlsxLines(path, strict=True)
-    return TextLines(path)
+    return TextLines(path, encoding)
 
 
 class XlsxLines(TextLines):

@@ -17,15 +17,15 @@ _JSON_KEYS = {"woocommerce": (b'"order_key"', b'"shipping_total"'), "shopify": (
 
 def detect_format(path: Path, encoding: str | None) -> str:
     """Return `table`, or the JSON format: `shopify`, `woocommerce` or else `orderwright`."""
-    start = read_start(path)
-    if start.startswith(SIGNATURES):
+    if read_start(path).startswith(SIGNATURES):
         return "table"
     try:
-        start = b"".join(as_utf8([start], encoding))
+        with path.open("rb") as file:
+            start = next(as_utf8(iter(lambda: file.read(CHUNK), b""), encoding), b"")
     except UnreadableTextError:
-        return "orderwright"
+        return "table"  # its reader reports the cause
     if not _JSON.search(start):
-        is_table = b"\0" not in start[:100] and any(start.count(delimiter) > 1 for delimiter in b",;\t|")
+        is_table = any(start.count(delimiter) > 1 for delimiter in b",;\t|")
         return "table" if is_table else "orderwright"
     for shop, keys in _JSON_KEYS.items() if _LINE_ITEMS.search(start) else ():
         if any(key in start for key in keys):

@@ -76,15 +76,11 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
             field=location,
         )
     try:
-        for index, order in enumerate(unwrap_orders(orjson.loads(document.raw.decode()))):
+        for index, order in enumerate(unwrap_orders(orjson.loads(document.raw))):
             if not isinstance(order, dict):
                 raise CommandRefused("each order must be a JSON object", field=location)
             if key := _key(order, (location, index)):
                 yield key, document.number, orjson.dumps(order)
-    except UnicodeDecodeError:
-        raise CommandRefused(
-            "the file is not UTF-8; pass its encoding, such as --encoding cp1252", field=location
-        ) from None
     except orjson.JSONDecodeError as error:
         location = f"line {document.number + error.lineno - 1}"
         raise CommandRefused(

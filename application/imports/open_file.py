@@ -53,7 +53,7 @@ def open_order_file(
                 file = JsonFile(path, shop or detected, encoding, options, groups)
             else:
                 file = NativeFile(path, encoding)
-        except (UnreadableTextError, UnicodeError) as error:
+        except UnreadableTextError as error:
             raise CommandRefused(str(error), field=str(path)) from None
         yield file
 

@@ -14,6 +14,7 @@ from pathlib import Path
 import orjson
 
 from orderwright.application.files.json_stream_splitter import NumberedLine
+from orderwright.application.files.text_files import check_text
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.intake.submit_file import SubmitSettings, batches_of
 from orderwright.application.intake.submit_report import RejectedLine
@@ -93,13 +94,18 @@ class OrderFile(ABC):
 
 
 class NativeFile(OrderFile):
-    """Orders that need no conversion, for dry runs and the demo. A real submission streams them instead."""
+    """Orders that need no conversion, for dry runs and the demo. A real submission streams them instead.
+
+    The constructor raises `UnreadableTextError` for a file that a real submission would refuse as a whole.
+    """
 
     description = "Orderwright JSON"
 
     def __init__(self, path: Path, encoding: str | None) -> None:
         self._path = path
         self._encoding = encoding
+        with path.open("rb") as file:
+            check_text(file, encoding)
 
     def batches(self, size: int) -> Iterator[list[NumberedLine]]:
         """Yield batches as a real submission reads them. Raises `UnreadableTextError`."""

@@ -10,17 +10,18 @@ import stat
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from io import FileIO
 from queue import Empty, Full, Queue
+from tempfile import TemporaryFile
 from typing import Generic, NamedTuple, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
-from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8, check_text
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
@@ -87,6 +88,26 @@ def open_source(name: str) -> FileIO:
         raise UnreadableSourceError(f"{label} is a directory; specify a JSON Lines file")
     os.set_blocking(file.fileno(), True)  # otherwise an empty pipe looks like end of file
     return file
+
+
+@contextmanager
+def checked_source(source: FileIO, encoding: str | None) -> Iterator[FileIO]:
+    """Give the same input once all of it has proved to be text. Raises `UnreadableTextError` or `OSError`.
+
+    A pipe or terminal can be read only once, so its content goes into a temporary file that has no name.
+    """
+    if stat.S_ISREG(os.fstat(source.fileno()).st_mode):
+        start = source.tell()
+        check_text(source, encoding)
+        source.seek(start)
+        yield source
+        return
+    with TemporaryFile() as copy:
+        check_text(source, encoding, copy=copy)
+        copy.flush()
+        with FileIO(os.dup(copy.fileno())) as file:
+            file.seek(0)
+            yield file
 
 
 def submit_lines(

@@ -40,7 +40,7 @@ class Cancellation:
 
 
 def read_cancellations(
-    path: Path, *, order_header: str = "", line_header: str = "", quantity_header: str = ""
+    path: Path, *, encoding: str | None = None, order_header: str = "", line_header: str = "", quantity_header: str = ""
 ) -> tuple[list[Cancellation], list[str]]:
     """Return one cancellation per order, merging its rows, and warnings. Raise `CommandRefused` for an invalid row."""
     order, line, quantity, *others = _COLUMNS
@@ -49,7 +49,7 @@ def read_cancellations(
         line.named(line_header, option="--line-column"),
         quantity.named(quantity_header, option="--quantity-column"),
     )
-    table = Table(path, (*named, *others))
+    table = Table(path, (*named, *others), encoding=encoding)
     by_order: dict[str, Cancellation] = {}
     for row in table.read(lambda rows: _parse_cancellations(table, rows)):
         key = row.location if row.problem else row.order_id

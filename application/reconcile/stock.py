@@ -55,19 +55,21 @@ def reconcile_stock(
 
 @dataclass(slots=True)
 class StockCount:
-    """Units on hand by stock stream, with warnings about skipped rows or a guessed encoding."""
+    """Units on hand by stock stream, with warnings about skipped rows."""
 
     units: Counter[str] = field(default_factory=Counter)
     warnings: list[str] = field(default_factory=list)
 
 
-def read_count(path: Path, names: ColumnNames | None = None, *, known: KnownSkus = lambda _: ()) -> StockCount:
+def read_count(
+    path: Path, names: ColumnNames | None = None, *, encoding: str | None = None, known: KnownSkus = lambda _: ()
+) -> StockCount:
     """Read the file. Raise `CommandRefused` with the line number for an invalid row.
 
     Rows for the same warehouse and SKU are summed, because a SKU may be stored on several shelves. `known` tells
     products from totals, as in `skip_totals`.
     """
-    table = StockTable(path, "on_hand", names=names)
+    table = StockTable(path, "on_hand", names=names, encoding=encoding)
     count = StockCount(warnings=table.warnings)
     for row in skip_totals(table, known=known):
         count.units[stock_stream(row.warehouse, row.sku)] += row.units

@@ -66,11 +66,12 @@ _FORMATTED_NUMBER = re.compile(
 )
 
 
-def read_shipments(
+def read_shipments(  # noqa: PLR0913 - one parameter per option
     path: Path | MemoryFile,
     carrier: str = "",
     is_order: Callable[[str], bool] = lambda _: False,
     *,
+    encoding: str | None = None,
     order_header: str = "",
     tracking_header: str = "",
     max_parcels: int = MAX_SHIPMENTS,
@@ -83,7 +84,7 @@ def read_shipments(
     order, tracking, *others = _COLUMNS
     order = order.named(order_header, option="--order-column")
     tracking = tracking.named(tracking_header, option="--tracking-column")
-    table = Table(path, (order, tracking, *others), max_rows=MAX_SHIPMENTS)
+    table = Table(path, (order, tracking, *others), encoding=encoding, max_rows=MAX_SHIPMENTS)
     rows = list(table.read(lambda rows: _label_rows(table, rows)))
     if len(rows) > max_parcels:
         raise CommandRefused(f"the file is limited to {max_parcels:,} parcels; split it", field=str(path))

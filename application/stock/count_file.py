@@ -81,6 +81,7 @@ class CountFile:
     locations: Sequence[str] = ()
     reserved: Mapping[str, int] | None = None
     names: ColumnNames = field(default_factory=ColumnNames)
+    encoding: str | None = None
     warnings: list[str] = field(default_factory=list)
     rows_without_sku: int = 0
     units_without_sku: int = 0
@@ -91,7 +92,7 @@ class CountFile:
 
         Raise `CommandRefused` first if anything is invalid or ambiguous.
         """
-        layout = _detect_layout(self.path, self.names, adds_reserved=self.reserved is not None)
+        layout = _detect_layout(self.path, self.names, encoding=self.encoding, adds_reserved=self.reserved is not None)
         excludes_reserved = layout is not None and layout.excludes_reserved
         if self.reserved is not None and not excludes_reserved:
             naming = naming_advice(self.path, self.names.columns(SKU, COUNT))
@@ -110,6 +111,7 @@ class CountFile:
                 signed=True,
                 warehouse=self.warehouse,
                 names=self.names,
+                encoding=self.encoding,
                 allows_empty=True,
                 warnings=self.warnings,
             )
@@ -139,7 +141,7 @@ class CountFile:
         for name in layout.quantities:
             if name.endswith("?") or normalize_header(name) == "instock":
                 raise CommandRefused(f"the column {name[:40]!r} is a flag, not a quantity; use the number of units")
-        table = Table(self.path, columns)
+        table = Table(self.path, columns, encoding=self.encoding)
         records = list(table.read(iter))
         products = [record.cells[layout.sku] for record in records if record.cells[layout.quantities[-1]]]
         has_names = normalize_header(layout.sku) == "product" and any(" " in text or "[" in text for text in products)
@@ -198,13 +200,15 @@ class CountFile:
         return [row._replace(warehouse=self.warehouse) for row in rows if row.warehouse in selected]
 
 
-def _detect_layout(path: Path | MemoryFile, names: ColumnNames, *, adds_reserved: bool) -> _Layout | None:
+def _detect_layout(
+    path: Path | MemoryFile, names: ColumnNames, *, encoding: str | None, adds_reserved: bool
+) -> _Layout | None:
     """Return the layout of an export, or None for any other file. A pipe can be read only once, so it is no export."""
     sku, quantity = names.columns(SKU, COUNT)
     if not path.is_file():
         return None
     try:
-        candidates = header_candidates(table_lines(path))
+        candidates = header_candidates(table_lines(path, encoding))
     except UnreadableTextError:  # reading the rows reports it
         return None
     for header in candidates:
@@ -212,7 +216,7 @@ def _detect_layout(path: Path | MemoryFile, names: ColumnNames, *, adds_reserved
             return _with_names(layout, names)
     if not (any(names) or adds_reserved):
         return None
-    return _translated_woocommerce(path, sku, quantity, is_declared=any(names) and adds_reserved)
+    return _translated_woocommerce(path, sku, quantity, encoding=encoding, is_declared=any(names) and adds_reserved)
 
 
 def _with_names(layout: _Layout, names: ColumnNames) -> _Layout:
@@ -243,14 +247,14 @@ def _shopify_products(header: Sequence[str], names: ColumnNames) -> _Layout | No
 
 
 def _translated_woocommerce(
-    path: Path | MemoryFile, sku: Column, quantity: Column, *, is_declared: bool
+    path: Path | MemoryFile, sku: Column, quantity: Column, *, encoding: str | None, is_declared: bool
 ) -> _Layout | None:
     """Recognize WooCommerce's export in any language by its product types, which are not translated.
 
     The export can omit that column, so `is_declared` says that the user has named its columns and adds reserved units.
     """
     try:
-        with Table(path, [sku, quantity]).open(table_lines(path), allow_footnote=True) as (header, rows):
+        with Table(path, [sku, quantity]).open(table_lines(path, encoding), allow_footnote=True) as (header, rows):
             sample = [cells for _, cells in islice(rows, _SAMPLE_ROWS)]
     except CommandRefused:
         if is_declared:

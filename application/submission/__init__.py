@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from orderwright.application.submission.order_update_validation import parse_note as parse_note
     from orderwright.application.submission.order_update_validation import parse_ship_to as parse_ship_to
     from orderwright.application.submission.order_update_validation import parse_token as parse_token
-    from orderwright.application.submission.parse import NOT_UTF8 as NOT_UTF8
     from orderwright.application.submission.parse import parse_order as parse_order
     from orderwright.application.submission.refusal import FieldError as FieldError
     from orderwright.application.submission.refusal import Refusal as Refusal
@@ -31,7 +30,6 @@ else:
         "CARD_DATA": "validation_errors",
         "FieldError": "refusal",
         "MAX_BYTES": "encoding",
-        "NOT_UTF8": "parse",
         "OrderSubmission": "schema",
         "Refusal": "refusal",
         "contains_card_number": "card_detection",

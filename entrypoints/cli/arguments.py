@@ -11,6 +11,7 @@ from unicodedata import normalize
 
 import typer
 
+from orderwright.application.files.text_files import EXCEL_ENCODINGS, is_text_encoding
 from orderwright.application.time_input import parse_time
 from orderwright.domain import id_encoding
 from orderwright.entrypoints.cli.command_decorator import Cli
@@ -45,6 +46,23 @@ LineColumn = Annotated[
 ]
 TrackingColumn = Annotated[
     str, typer.Option(metavar="HEADER", help="header of the file's tracking number column", show_default=False)
+]
+
+
+def _checked_encoding(name: str | None) -> str | None:
+    if name is not None and not is_text_encoding(name):
+        common = ", ".join(EXCEL_ENCODINGS)
+        raise typer.BadParameter(f"{name[:40]!r} is not a supported text encoding; Excel uses {common}")
+    return name
+
+
+Encoding = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        help="encoding of a file that is not UTF-8, such as cp1252 (Western European) or cp1250 (Central European)",
+        callback=_checked_encoding,
+    ),
 ]
 
 

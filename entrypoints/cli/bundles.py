@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.files.csv_cells import parse_units
-from orderwright.entrypoints.cli.arguments import checked_id
+from orderwright.entrypoints.cli.arguments import Encoding, checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import DryRun
@@ -49,6 +49,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
+    encoding: Encoding = None,
     dry_run: DryRun = False,
 ) -> None:
     """Define a bundle, or replace its components. Orders that were already accepted do not change.
@@ -58,7 +59,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.bundles.csv_file import read_bundles
 
     if file is not None and not (sku or components or weights or names):
-        bundles, warnings = read_bundles(file)
+        bundles, warnings = read_bundles(file, encoding=encoding)
     elif file is None and sku and components:
         bundles, warnings = {checked_id(sku, "SKU"): _components(components, weights or [], names or [])}, []
     else:

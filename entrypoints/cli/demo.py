@@ -12,6 +12,7 @@ import typer
 from orderwright.domain.values import major_units
 from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.arguments import Encoding
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
 from orderwright.entrypoints.cli.program_name import program
@@ -38,7 +39,7 @@ def demo(  # noqa: PLR0913 - one argument per option
     ] = None,
     shop: order_file_options.FromShop = None,
     mapping: order_file_options.MappingFile = None,
-    encoding: order_file_options.Encoding = None,
+    encoding: Encoding = None,
     sku_from_name: order_file_options.SkuFromName = False,
     include_unpaid: order_file_options.IncludeUnpaid = False,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=32)] = 3,

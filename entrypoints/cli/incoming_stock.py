@@ -17,7 +17,7 @@ from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock
-from orderwright.entrypoints.cli.arguments import QuantityColumn, SkuColumn, checked_id, parse_id
+from orderwright.entrypoints.cli.arguments import Encoding, QuantityColumn, SkuColumn, checked_id, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, Usage, usage_errors
 from orderwright.entrypoints.cli.output import progress
@@ -59,6 +59,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
 ) -> int:
@@ -72,7 +73,9 @@ def expect(  # noqa: PLR0913 - one parameter per option
     default = _date(day)
     names = stock.column_names(file, sku_column, quantity_column)
     if file is not None:
-        table = StockTable(file, "quantity", (DELIVERY, DATE), warehouse=warehouse or "", expected=True, names=names)
+        table = StockTable(
+            file, "quantity", (DELIVERY, DATE), warehouse=warehouse or "", expected=True, names=names, encoding=encoding
+        )
         rows = _dated_rows(cli, table, delivery, sku, quantity)
     elif not delivery:
         raise Usage("specify the delivery's ID with --delivery")
@@ -112,6 +115,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None, typer.Option(help="CSV or XLSX file with the columns `sku` and `quantity`", exists=True)
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
 ) -> int:
@@ -127,7 +131,8 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     if file is None:
         rows = [stock.single_row(origin, sku, quantity)]
     else:
-        rows = stock.read_rows(cli, StockTable(file, "quantity", warehouse=origin, names=names), sku, quantity)
+        table = StockTable(file, "quantity", warehouse=origin, names=names, encoding=encoding)
+        rows = stock.read_rows(cli, table, sku, quantity)
         rows = [row for row in merge_rows(rows) if row.units]
         stock.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))

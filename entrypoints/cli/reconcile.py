@@ -17,12 +17,19 @@ import typer
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.arguments import QuantityColumn, SkuColumn, check_column_options, parse_time_option
+from orderwright.entrypoints.cli.arguments import (
+    Encoding,
+    QuantityColumn,
+    SkuColumn,
+    check_column_options,
+    parse_time_option,
+)
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
+    from orderwright.application.stock.stock_csv import ColumnNames
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import Difference
     from orderwright.entrypoints.bootstrap import Runtime
@@ -58,6 +65,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
     timeout: Annotated[
@@ -92,7 +100,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     A Stripe payments export needs the columns `id`, `Created (UTC)`, `Amount`, `Amount Refunded`, `Currency`, `Status`,
     `Captured` and `PaymentIntent ID`. Payments are matched by gateway reference, within the export's date range. An
     export cannot verify refunds or the amount of a partial capture. In a stock count, rows for the same warehouse and
-    SKU are summed. Files can have any Unicode encoding.
+    SKU are summed. --encoding applies to both files.
 
     A JSON statement holds ledger entries, as JSON Lines or an array, or the saved responses of
     `GET /payments/movements/start` and of every `next` cursor after it. `operation` is authorize, capture, void or
@@ -145,13 +153,19 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     `transfer total`: The units sent differ from those that were received or are in transit. Receive or cancel the
     rest of the transfer, then count the SKU where it was sent from.
     """
+    from orderwright.application.stock.stock_csv import ColumnNames
+
     check_column_options(count, sku_column, quantity_column, option="--count")
     cli.use_dev_simulator()
     with cli.runtime() as runtime:
         start = None if since is None else _period_start(cli, runtime, since, days)
-        counted = _read_stock_count(cli, runtime, count, sku_column, quantity_column) if count else None
+        counted = (
+            _read_stock_count(cli, runtime, count, ColumnNames(sku_column, quantity_column), encoding)
+            if count
+            else None
+        )
         summary_lines: list[str] = []
-        scope = _Scope(statement, count, days, start, timedelta(seconds=timeout))
+        scope = _Scope(statement, count, encoding, days, start, timedelta(seconds=timeout))
         money = _compare_payments(cli, runtime, scope, summary_lines)
         differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted, start)))
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
@@ -168,6 +182,7 @@ class _Scope(NamedTuple):
 
     statement: Path | None
     count_file: Path | None
+    encoding: str | None
     days: int | None
     since: datetime | None
     timeout: timedelta
@@ -222,7 +237,7 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
             "to compare payments"
         )
         return iter(())
-    export = runtime.gateway.export(scope.statement) if scope.statement else None
+    export = runtime.gateway.export(scope.statement, encoding=scope.encoding) if scope.statement else None
     if export:
         return _compare_export(runtime, export, scope.since, summary_lines)
     return _compare_ledger(runtime, scope, summary_lines)
@@ -232,7 +247,12 @@ def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str])
     """Yield payment differences, then append the totals to `summary_lines`."""
     query = runtime.queries.reconciliation
     hints = set[str]()  # a period reads the file more than once
-    read_ledger = partial(runtime.gateway.statement, scope.statement, on_incomplete=partial(hints.add, INCOMPLETE))
+    read_ledger = partial(
+        runtime.gateway.statement,
+        scope.statement,
+        encoding=scope.encoding,
+        on_incomplete=partial(hints.add, INCOMPLETE),
+    )
     recent = query.operations(read_ledger, scope.since, is_file=scope.statement is not None) if scope.since else None
     with progress("reading payments") as show:
         money = query.statement(recent or read_ledger(), scope.timeout, show)
@@ -286,12 +306,11 @@ def _suggest_sync(differences: Iterator["Difference"], summary_lines: list[str])
 
 
 def _read_stock_count(
-    cli: Cli, runtime: "Runtime", path: Path, sku_column: str, quantity_column: str
+    cli: Cli, runtime: "Runtime", path: Path, names: "ColumnNames", encoding: str | None
 ) -> Mapping[str, int]:
     from orderwright.application.reconcile.stock import read_count
-    from orderwright.application.stock.stock_csv import ColumnNames
 
-    count = read_count(path, ColumnNames(sku_column, quantity_column), known=runtime.queries.products.existing)
+    count = read_count(path, names, encoding=encoding, known=runtime.queries.products.existing)
     cli.echo(*count.warnings)
     return count.units
 

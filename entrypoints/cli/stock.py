@@ -26,6 +26,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import (
     AsOfOption,
+    Encoding,
     QuantityColumn,
     Reason,
     SkuColumn,
@@ -106,6 +107,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
             help="CSV or XLSX file of received stock, with the columns `warehouse`, `sku` and `quantity`", exists=True
         ),
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
 ) -> int:
@@ -128,7 +130,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     checked_id(delivery, "--delivery")
     names = column_names(file, sku_column, quantity_column)
     if file is not None:
-        table = StockTable(file, "quantity", [NAME], warehouse=warehouse or "", names=names)
+        table = StockTable(file, "quantity", [NAME], warehouse=warehouse or "", names=names, encoding=encoding)
         return _receive_rows(cli, merge_rows(read_rows(cli, table, sku, quantity)), delivery, part)
     row = single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
@@ -206,6 +208,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
 ) -> int:
@@ -238,7 +241,9 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             row = single_row(warehouse, sku, quantity)
             check_warehouses(cli, runtime, [row])
             return report(cli, request(row), adjust_row(row))
-        table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "", names=names)
+        table = StockTable(
+            file, "quantity", (REASON,), signed=True, warehouse=warehouse or "", names=names, encoding=encoding
+        )
         rows = merge_rows(read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)

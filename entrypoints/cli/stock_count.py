@@ -16,7 +16,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock
-from orderwright.entrypoints.cli.arguments import QuantityColumn, SkuColumn, checked_id
+from orderwright.entrypoints.cli.arguments import Encoding, QuantityColumn, SkuColumn, checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, usage_errors
 from orderwright.entrypoints.cli.output import progress
@@ -45,6 +45,7 @@ def count(  # noqa: PLR0913 - one parameter per option
             help="CSV or XLSX file with `warehouse`, `sku` and `quantity`, or a shop's or Odoo's export", exists=True
         ),
     ] = None,
+    encoding: Encoding = None,
     sku_column: SkuColumn = "",
     quantity_column: QuantityColumn = "",
     location: Annotated[
@@ -96,7 +97,12 @@ def count(  # noqa: PLR0913 - one parameter per option
     elif cli.key or cli.dry_run or (at and not is_age(at)):
         reserved = _reserved_units(cli, add_reserved) if add_reserved else None
         table = CountFile(
-            path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved, names=names
+            path=file,
+            warehouse=warehouse or "",
+            locations=location or (),
+            reserved=reserved,
+            names=names,
+            encoding=encoding,
         )
         rows, has_skipped_rows = _read(cli, table, sku, quantity)
     else:

@@ -22,7 +22,7 @@ from orderwright.application.queries.display_formatting import counted, format_m
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.order_file_options import OrderFileOptions
 from orderwright.entrypoints.cli.output import can_draw_bar, cell
 from orderwright.entrypoints.cli.signals import stopping
@@ -81,6 +81,7 @@ def submit(  # noqa: PLR0913 - one argument per option
         tune_gc()
         path = Path(file) if file != "-" and _size(source) is not None else None
         export = stack.enter_context(options.open(cli, path or source)) if dry_run or options.converts(path) else None
+        checked = source if export else _checked_source(cli, source, options.encoding, stack)
         rejects_file = stack.enter_context(_open_rejects(rejects, file, export))
         if dry_run and export:
             from orderwright.application.imports.converted_batch import preview
@@ -91,7 +92,7 @@ def submit(  # noqa: PLR0913 - one argument per option
             _print_preview(cli, result, rejects)
             return exit_code(result.report)
         report = _submit(
-            cli, source, export, SubmitSettings(batch=batch, rate=rate, encoding=options.encoding), rejects_file
+            cli, checked, export, SubmitSettings(batch=batch, rate=rate, encoding=options.encoding), rejects_file
         )
     print_report(cli, report, rejects, imported=export is not None)
     return exit_code(report)
@@ -110,8 +111,6 @@ def print_report(cli: Cli, report: "SubmitReport", rejects: Path | None, *, impo
 
 def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> None:
     """Print the first rejections, the warnings and the reason for stopping."""
-    from orderwright.application.submission import NOT_UTF8
-
     for line in report.first_refused:
         order = f" ({line.order_id})" if line.order_id else ""
         cli.echo(f"line {line.line}{order}: {line.reason}")
@@ -123,8 +122,6 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
     if more := report.refused + report.differing - len(report.first_refused) - len(report.first_differing):
         rest = f"see {rejects} for all of them" if rejects else "use --rejects FILE to save them all"
         cli.echo(f"... and {more} more rejected lines; {rest}")
-    if any(error.reason == NOT_UTF8 for line in report.first_refused for error in line.errors):
-        cli.echo("specify the file's encoding, such as --encoding cp1252 for Western European Windows files")
     for message, (count, order_ids) in report.warnings.items():
         others = f" and {count - len(order_ids)} more" if count > len(order_ids) else ""
         cli.echo(f"{', '.join(order_ids)}{others}: {message}")
@@ -229,6 +226,17 @@ def _open_source(name: str) -> FileIO:
         return open_source(name)
     except UnreadableSourceError as error:
         raise Usage(str(error)) from None
+
+
+def _checked_source(cli: Cli, source: FileIO, encoding: str | None, stack: ExitStack) -> FileIO:
+    from orderwright.application.files.text_files import UnreadableTextError
+    from orderwright.application.intake.submit_file import checked_source
+
+    try:
+        return stack.enter_context(checked_source(source, encoding))
+    except UnreadableTextError as error:
+        cli.echo(f"nothing was submitted: {error}")
+        raise typer.Exit(FAILED) from None
 
 
 @contextmanager

@@ -53,7 +53,9 @@ def fetch_ledger_pages(
             cursor = page.next
 
 
-def read_ledger_pages(path: Path, on_incomplete: Callable[[], None] = lambda: None) -> Iterator[Sequence[LedgerEntry]]:
+def read_ledger_pages(
+    path: Path, on_incomplete: Callable[[], None] = lambda: None, *, encoding: str | None = None
+) -> Iterator[Sequence[LedgerEntry]]:
     """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value.
 
     The file contains API pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
@@ -67,7 +69,7 @@ def read_ledger_pages(path: Path, on_incomplete: Callable[[], None] = lambda: No
     """
     has_next_page = set[bool]()
     with path.open("rb", buffering=0) as file:
-        chunks = as_utf8(iter(lambda: file.read(CHUNK), b""))
+        chunks = as_utf8(iter(lambda: file.read(CHUNK), b""), encoding)
         try:
             documents = chain.from_iterable(read_documents(chunks, limit=MAX_DOCUMENT_BYTES, key=b'"key"'))
             movements = chain.from_iterable(

@@ -7,6 +7,7 @@ from orderwright.application.files.text_files import MemoryFile
 from orderwright.application.shipping.batch_shipping import BatchShipper
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.domain.errors import CommandRefused, reason_text
+from orderwright.entrypoints.web.dashboard.form_parsing import upload_encoding
 from orderwright.entrypoints.web.dashboard.pick_list import shipping_page
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.shipping import print_batch
@@ -25,12 +26,14 @@ def preview_tracking_file(context: RequestContext) -> Page:
     if not upload:
         raise CommandRefused("choose the file that the carrier's portal has exported", field="file")
     form = context.request.form
+    encoding = upload_encoding(context.request)
     shipper = BatchShipper(handler=context.runtime.handler(), actor=context.user.actor, asks_packer=True)
     try:
         shipments, warnings = read_shipments(
             MemoryFile(upload.read()),
             form.get("carrier", "").strip(),
             shipper.is_order,
+            encoding=encoding,
             order_header=form.get("order_column", ""),
             tracking_header=form.get("tracking_column", ""),
             max_parcels=MAX_ROWS,

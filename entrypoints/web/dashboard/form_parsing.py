@@ -10,6 +10,7 @@ from werkzeug import Request
 
 from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
+from orderwright.application.files.text_files import EXCEL_ENCODINGS
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.refusal import Refusal
 from orderwright.application.time_input import parse_date
@@ -44,6 +45,14 @@ def required_reason(request: Request) -> str:
 def choice(request: Request, name: str, kind: type[E]) -> E:
     """Parse a value of an enum."""
     return one_of(kind, request.form.get(name, ""), name)
+
+
+def upload_encoding(request: Request) -> str | None:
+    """Parse the encoding that the user has chosen for an uploaded table. None stands for Unicode."""
+    encoding = request.form.get("encoding") or None
+    if encoding and encoding not in EXCEL_ENCODINGS:
+        raise CommandRefused("choose one of the listed encodings", field="encoding")
+    return encoding
 
 
 def whole_number(request: Request, name: str, *, maximum: int) -> int:

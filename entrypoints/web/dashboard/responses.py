@@ -24,6 +24,7 @@ from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
 from orderwright.application.files.html_templates import html_environment
+from orderwright.application.files.text_files import EXCEL_ENCODINGS
 from orderwright.application.queries.display_formatting import counted, format_duration
 from orderwright.domain.text import name_of
 from orderwright.domain.values import major_units
@@ -181,5 +182,6 @@ def _environment(zone: tzinfo) -> Environment:
         ),
     }
     env.globals["name_of"] = name_of
+    env.globals["encodings"] = EXCEL_ENCODINGS
     env.globals |= {"labels": display_text, "buttons": buttons, "version": _version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -38,14 +38,14 @@ from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.redaction import redact_repr
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, upload_encoding
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 MAX_LINES = BATCH_SIZE
 MAX_BYTES = 200_000  # the preview's form must fit into a request even if every byte is percent-encoded
 LIMIT = f"{MAX_LINES:,} lines and {MAX_BYTES // 1000} kB"
 _STATUS = {"changed": 409, "interrupted": 503}
-_FORM_FIELDS = {"warehouse", "destination", "delivery", "part", "date", "confirm", "packed_included"}
+_FORM_FIELDS = {"encoding", "warehouse", "destination", "delivery", "part", "date", "confirm", "packed_included"}
 
 
 class State(StrEnum):
@@ -141,7 +141,7 @@ class StockLines:
         if upload := request.files.get("file"):
             if text.strip():
                 self.warnings.append("the file replaces the pasted lines")
-            file = table_lines(MemoryFile(upload.read()))
+            file = table_lines(MemoryFile(upload.read()), upload_encoding(request))
             text = "\n".join(_until_over_limit(file))
             text += "" if file.ends_mid_line else "\n"  # the reader warns of a file that may be cut off
             self.warnings += file.notices

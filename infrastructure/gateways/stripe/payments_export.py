@@ -31,21 +31,21 @@ _NOT_PAID = re.compile(r"failed|cancell?ed|blocked|incomplete|requires.*", re.IG
 _MAX_DESCRIPTION_LENGTH = 80
 
 
-def is_csv(path: Path) -> bool:
+def is_csv(path: Path, *, encoding: str | None = None) -> bool:
     """Return whether the file looks like CSV rather than JSON. Return False for a pipe, which can be read only once."""
     try:
-        first = next((line for line in TextLines(path) if line.strip()), "") if path.is_file() else ""
+        first = next((line for line in TextLines(path, encoding) if line.strip()), "") if path.is_file() else ""
     except UnreadableTextError:
         return False  # the reader of statements names the file and the cause
     return bool(first) and not first.lstrip().startswith(("{", "["))
 
 
-def read_payments(path: Path) -> Iterator[ExportedPayment]:
+def read_payments(path: Path, *, encoding: str | None = None) -> Iterator[ExportedPayment]:
     """Yield each payment, skipping totals, footnotes and attempts that never got a charge ID.
 
     Raises `CommandRefused` with the line and column of an invalid value.
     """
-    return Table(path, _COLUMNS).read(_parse_payments)
+    return Table(path, _COLUMNS, encoding=encoding).read(_parse_payments)
 
 
 def _parse_payments(rows: Iterator[Row]) -> Iterator[ExportedPayment]:

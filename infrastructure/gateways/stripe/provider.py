@@ -71,10 +71,10 @@ def _validate(amount: Money, token: str) -> None:
     validate_payable(amount, token)
 
 
-def _read_export(file: Path) -> "Iterator[ExportedPayment] | None":
+def _read_export(file: Path, encoding: str | None) -> "Iterator[ExportedPayment] | None":
     from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 
-    return read_payments(file) if is_csv(file) else None
+    return read_payments(file, encoding=encoding) if is_csv(file, encoding=encoding) else None
 
 
 def _webhook_source(settings: Settings) -> WebhookSource | None:

@@ -79,7 +79,7 @@ def test_stock_at_a_warehouse_that_is_not_configured_prevents_a_bundle(shop, cli
 
 def test_a_spreadsheet_export_is_read():
     Path("f.csv").write_bytes(
-        "Kit SKU;Component;Qty;Price\r\nset;pot;1,0;30\r\n;;;\r\nset;tässe;2;10\r\n".encode("cp1252")
+        "Kit SKU;Component;Qty;Price\r\nset;pot;1,0;30\r\n;;;\r\nset;tässe;2;10\r\n".encode("utf-16")
     )
     bundles, warnings = read_bundles(Path("f.csv"))
     assert bundles == {"set": [BundleComponent(sku="pot", quantity=1), BundleComponent(sku="tässe", quantity=2)]}

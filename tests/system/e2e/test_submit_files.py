@@ -1,4 +1,4 @@
-"""`orderwright submit` with unusual files, streams and encodings."""
+"""`orderwright submit` with unusual files and streams."""
 
 import json
 import os
@@ -46,7 +46,7 @@ def test_a_file_without_permission_is_a_usage_error(program: Program, tmp_path: 
 def test_endless_input_is_rejected(program: Program) -> None:
     result = program.call("submit", "/dev/zero")
     assert result.code == 1
-    assert "does not end" in result.err
+    assert "nothing was submitted: line 1 " in result.err
 
 
 def test_a_fifo_is_read_to_its_end(program: Program, tmp_path: Path) -> None:
@@ -57,29 +57,10 @@ def test_a_fifo_is_read_to_its_end(program: Program, tmp_path: Path) -> None:
     assert result.json()["accepted"] == 1
 
 
-def test_binary_data_is_refused_line_by_line(program: Program, tmp_path: Path) -> None:
-    (tmp_path / "binary").write_bytes(bytes(range(256)) * 20)
-    result = program.call("submit", "binary", "--json")
-    assert result.code == 1
-    assert result.json()["accepted"] == 0
-
-
 def test_windows_line_ends_and_a_last_line_without_end_are_read(program: Program, tmp_path: Path) -> None:
     (tmp_path / "o.jsonl").write_bytes(order_line(1) + b"\r\n\r\n" + order_line(2))
     result = program.call("submit", "o.jsonl", "--json")
     assert (result.code, result.json()["accepted"]) == (0, 2)
-
-
-def test_non_utf8_file_requires_the_encoding_option(program: Program, tmp_path: Path) -> None:
-    orders = [json.loads(order_line(number, note="Grüße")) for number in range(3)]
-    (tmp_path / "o.json").write_text(json.dumps(orders, indent=2, ensure_ascii=False), encoding="cp1252")
-    refused = program.call("submit", "o.json")
-    assert refused.code == 1
-    assert "line 2 (A-0): order is not UTF-8" in refused.err
-    assert "--encoding cp1252" in refused.err
-    assert program.call("submit", "o.json", "--encoding", "cp1252", "--json").json()["accepted"] == 3
-    unknown = program.call("submit", "o.json", "--encoding", "windows")
-    assert (unknown.code, "unknown encoding 'windows'" in unknown.err) == (2, True)
 
 
 def test_invalid_line_is_reported_and_the_rest_is_accepted(program: Program, tmp_path: Path) -> None:

@@ -92,6 +92,19 @@ def tracking(shop, order_id):
     return (parcel.carrier, parcel.tracking) if parcel.has_left() else None
 
 
+def test_a_tracking_file_that_is_not_unicode_ships_only_with_its_encoding(shop, admin):
+    def upload_as(encoding):
+        content = "Reference;Carrier;Tracking\r\n-b/P1;Česká pošta;DR1234\r\n".encode("cp1250")
+        return admin.post("/tracking-file", {"file": (io.BytesIO(content), "portal.csv"), "encoding": encoding})
+
+    refused = upload_as("")
+    assert refused.status_code == 409
+    assert all(part in text(refused) for part in ("line 2 ", "CSV UTF-8", 'under "File encoding"'))
+    assert '<option value="cp1250">' in refused.text
+    confirm(admin, upload_as("cp1250"))
+    assert tracking(shop, "-b") == ("Česká pošta", "DR1234")
+
+
 def test_the_export_has_what_a_portal_needs_and_no_formula(admin):
     response = admin.get("/addresses")
     assert response.headers["Content-Disposition"] == "attachment; filename=addresses.csv"

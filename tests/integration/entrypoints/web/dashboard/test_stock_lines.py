@@ -104,7 +104,7 @@ def test_a_pasted_delivery_shows_names_changes_and_skipped_lines_and_is_booked_o
     assert on_hand(shop) == (61, 12)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_an_uploaded_file_adds_new_products_on_request_and_cannot_be_booked_twice(shop, staff, encoding):
     file = "Delivery note\r\nName;Item no;Qty\r\nCup;cup;4\r\nNew;crème;2\r\n".encode(encoding)
     staff.follow(staff.confirm(review(staff, "receive", file, delivery="D1", new_skus="on")))
@@ -112,6 +112,18 @@ def test_an_uploaded_file_adds_new_products_on_request_and_cannot_be_booked_twic
     assert "Nothing to book" in text(again)
     assert "<button>Confirm" not in again.text
     assert (shop.stock().on_hand, shop.stock("cr%C3%A8me").on_hand) == (54, 2)
+
+
+def test_an_upload_that_is_not_unicode_is_booked_only_with_its_encoding(shop, staff):
+    file = "SKU;Quantity\r\ncup;4\r\nЩИ-1;2\r\n".encode("cp1251")
+    refused = review(staff, "receive", file, delivery="D1", new_skus="on")
+    assert refused.status_code == 409
+    assert all(part in text(refused) for part in ("line 3 ", "CSV UTF-8", 'under "File encoding"'))
+    assert '<option value="cp1251">' in refused.text
+    assert review(staff, "receive", file, delivery="D1", encoding="hex").status_code == 409
+    assert shop.stock().on_hand == 50
+    staff.follow(staff.confirm(review(staff, "receive", file, delivery="D1", new_skus="on", encoding="cp1251")))
+    assert (shop.stock().on_hand, shop.stock("%D0%A9%D0%98-1").on_hand) == (54, 2)
 
 
 def test_changes_that_differ_from_the_preview_need_another_confirmation(shop, staff):
