@@ -71,9 +71,9 @@ class Site:
             shop.receive("cup")
             drive(shop, shop.is_idle, shop.worker(), wake_ready_jobs=True)
 
-    def reject(self, text):
+    def reject(self, text, encoding="utf-8"):
         """Store a dead letter and return its ID."""
-        body = text.encode()
+        body = text.encode(encoding)
         message = RejectedMessage(
             reason="invalid", origin=INTAKE_QUEUE, body=body, size=len(body), sha256=sha256(body).hexdigest()
         )

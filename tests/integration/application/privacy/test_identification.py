@@ -60,6 +60,13 @@ def test_other_peoples_orders_in_the_same_message_are_neither_exported_nor_lost(
     assert site.readable_messages() == {2: bruno}
 
 
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_a_rejected_order_is_erased_in_every_unicode_encoding(site, encoding):
+    site.reject(site.order("A", customer_id="c1"), encoding)
+    site.erase("c1")
+    assert not site.readable_messages()
+
+
 def test_a_rejected_order_is_found_by_a_uuid_that_kombu_has_wrapped(site):
     customer_id = uuid4()
     site.reject(dumps(json.loads(site.order("A")) | {"customer_id": customer_id}))

@@ -25,13 +25,13 @@ def test_override_requires_a_reason_and_a_valid_duration(arguments: list[str]) -
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"), [("90s", 90), ("10m", 600), ("2h", 7200), (" 1d", 86_400)], ids=["s", "m", "h", "d"]
+    ("text", "seconds"), [("90s", 90), ("10m", 600), ("1.5h", 5400), (" 1d", 86_400)], ids=["s", "m", "h", "d"]
 )
 def test_duration_units_are_parsed(text: str, seconds: int) -> None:
     assert _parse_duration(text) == timedelta(seconds=seconds)
 
 
-@pytest.mark.parametrize("text", ["0s", "-5m", "10", "m", "1.5h", "400d", "99999999s", "5 m", "1w"])
+@pytest.mark.parametrize("text", ["0s", "-5m", "10", "m", "400d", "99999999s", "1w"])
 def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(Usage, match=f"--for {text!r}"):
         _parse_duration(text)

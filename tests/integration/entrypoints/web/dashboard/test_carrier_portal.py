@@ -101,7 +101,7 @@ def test_a_tracking_file_that_is_not_unicode_ships_only_with_its_encoding(shop, 
     assert refused.status_code == 409
     assert all(part in text(refused) for part in ("line 2 ", "CSV UTF-8", 'under "File encoding"'))
     assert '<option value="cp1250">' in refused.text
-    confirm(admin, upload_as("cp1250"))
+    confirm(admin, upload_as("cp1250"), "hidden|checkbox")
     assert tracking(shop, "-b") == ("Česká pošta", "DR1234")
 
 
