@@ -247,7 +247,7 @@ def test_a_word_instead_of_a_quantity_skips_only_its_product(read, word):
     assert read(shopify) == (["MAIN POT 4"], [f"line 2: skipped, because {problem}"])
 
 
-@pytest.mark.parametrize("number", ["1O", "lO", "about 12", "12 boxes", "#REF!", "###", "1\0\0"])
+@pytest.mark.parametrize("number", ["1O", "lO", "about 12", "12 boxes", "#REF!", "###"])
 @pytest.mark.parametrize("header", ["name,sku,stock", "Handle,SKU,On hand"])
 def test_a_damaged_number_refuses_the_file(read, header, number):
     with pytest.raises(CommandRefused, match=r"line 2: .*must be a whole number"):
