@@ -9,19 +9,20 @@ import os
 import stat
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from io import FileIO
-from queue import Empty, Full, Queue
+from queue import Full, Queue
 from tempfile import TemporaryFile
-from typing import Generic, NamedTuple, Protocol, TypeVar, cast
+from typing import IO, Generic, NamedTuple, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
-from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8, check_text
+from orderwright.application.files.json_stream_splitter import MAX_LINE_BYTES, NumberedLine, read_documents
+from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8, check_text, decode_chunks
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
@@ -40,7 +41,7 @@ class Acceptor(Protocol):
 
 
 class Source(Protocol):
-    """An open file; unbuffered for pipes and terminals (see `open_source`)."""
+    """An open file."""
 
     def read(self, size: int, /) -> bytes | None: ...
 
@@ -73,10 +74,7 @@ class UnreadableSourceError(OrderwrightError):
 
 
 def open_source(name: str) -> FileIO:
-    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure.
-
-    The file is unbuffered. A thread that waits in a buffered read holds a lock that prevents the program from exiting.
-    """
+    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure."""
     label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
     try:
         file = FileIO(os.dup(0)) if name == "-" else FileIO(name)
@@ -103,7 +101,7 @@ def checked_source(source: FileIO, encoding: str | None) -> Iterator[FileIO]:
         yield source
         return
     with TemporaryFile() as copy:
-        check_text(source, encoding, copy=copy)
+        deque(decode_chunks(_copied_chunks(source, copy), encoding), maxlen=0)
         copy.flush()
         with FileIO(os.dup(copy.fileno())) as file:
             file.seek(0)
@@ -130,10 +128,9 @@ def submit_lines(
                 tally.interrupted = stop.is_set()
                 if tally.interrupted or tally.unreachable:
                     break
-                if parsed is not None:
-                    submitter.submit(parsed)
-                    if on_progress is not None:
-                        on_progress(tally.report())
+                submitter.submit(parsed)
+                if on_progress is not None:
+                    on_progress(tally.report())
     except KeyboardInterrupt:
         tally.interrupted = True
     except UnreadableTextError as error:
@@ -142,7 +139,7 @@ def submit_lines(
 
 
 def batches_of(source: Source | Iterable[bytes], settings: SubmitSettings) -> Iterator[list[NumberedLine]]:
-    """Yield batches of at most `batch_size` lines, without waiting for a slow source to fill a batch."""
+    """Yield batches of at most `batch_size` lines."""
     read = getattr(source, "read", None)
     if read is None:
         yield from number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=settings.batch_size)
@@ -239,6 +236,19 @@ class _Submitter:
         self._next_at = max(self._next_at, now) + orders / self._settings.rate
 
 
+def _copied_chunks(source: FileIO, copy: IO[bytes]) -> Iterator[bytes]:
+    """Yield the chunks and write them to `copy`. Stop at a line that never ends, which would fill the disk."""
+    unended = 0
+    while chunk := source.read(CHUNK):
+        unended = 0 if b"\n" in chunk or b"}" in chunk else unended + len(chunk)
+        if unended > MAX_LINE_BYTES:
+            raise UnreadableTextError(
+                f"a line does not end within {MAX_LINE_BYTES // 1_048_576} MB: check that the input is JSON"
+            )
+        copy.write(chunk)
+        yield chunk
+
+
 def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
     parsed = _Parsed([], [], sum(len(line.raw or b"") + 1 for line in lines))
     for line in lines:
@@ -259,10 +269,7 @@ class _End(NamedTuple):
 
 
 class Prefetcher(Generic[T]):
-    """Iterate over items produced in another thread. Yields None while waiting, so the caller can check for a stop.
-
-    The thread is a daemon because it may block indefinitely on a read from a pipe or terminal.
-    """
+    """Iterate over items that another thread produces in advance."""
 
     def __init__(self, items: Iterable[T]) -> None:
         self._items = items
@@ -270,14 +277,10 @@ class Prefetcher(Generic[T]):
         self._closed = threading.Event()
         self._thread = OwnThread(target=self._produce, name="prefetch", daemon=True)
 
-    def __iter__(self) -> Iterator[T | None]:
+    def __iter__(self) -> Iterator[T]:
         self._thread.start()
         while True:
-            try:
-                item = self._queue.get(timeout=POLL_INTERVAL_S)
-            except Empty:
-                yield None
-                continue
+            item = self._queue.get()
             if isinstance(item, _End):
                 if item.error is not None:
                     raise item.error

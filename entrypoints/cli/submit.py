@@ -235,8 +235,11 @@ def _checked_source(cli: Cli, source: FileIO, encoding: str | None, stack: ExitS
     try:
         return stack.enter_context(checked_source(source, encoding))
     except UnreadableTextError as error:
-        cli.echo(f"nothing was submitted: {error}")
-        raise typer.Exit(FAILED) from None
+        problem = str(error)
+    except OSError as error:
+        problem = f"{error.strerror}; piped input needs room for a copy in the directory that TMPDIR names"
+    cli.echo(f"nothing was submitted: {problem}")
+    raise typer.Exit(FAILED)
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 from pathlib import Path
@@ -153,3 +154,15 @@ def test_control_characters_in_a_file_name_are_not_printed(program: Program) -> 
     result = program.call("submit", b"\xff\x1b[31m.jsonl")
     assert result.code == 2
     assert "\x1b" not in result.err
+
+
+@pytest.mark.parametrize(
+    ("script", "cause"),
+    [("yes x | tr -d '\\n' | \"$@\"", "does not end"), ("ulimit -f 100; yes '{}' | \"$@\"", "TMPDIR")],
+    ids=["endless-line", "no-room"],
+)
+def test_a_pipe_that_cannot_be_copied_is_refused(program, script, cause):
+    command = ["bash", "-c", script, "-", *COMMAND, "submit", "-"]
+    result = subprocess.run(command, env=program.environment, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 1
+    assert re.search(f"nothing was submitted: .*{cause}", result.stderr)
