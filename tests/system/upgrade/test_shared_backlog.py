@@ -1,4 +1,4 @@
-"""Let workers of this checkout and of an invented next release share one backlog through a migration, kills and a rollback.
+"""Let workers of two releases share one backlog through a migration, kills and a rollback.
 
 Slow services keep jobs waiting until the rollback is complete. Run pytest with `-rP` to see each release's share.
 """
@@ -12,7 +12,7 @@ from tests.kit.postgres.backups import execute
 from tests.kit.program import order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.installation import Installation
-from tests.system.upgrade.releases import next_release, this_release
+from tests.system.upgrade.releases import ROLLING_ROUTES
 from tests.system.upgrade.traffic import IN_STOCK, PRICE, TIMEOUT_S
 
 pytestmark = [pytest.mark.process, pytest.mark.night, pytest.mark.timeout(600)]
@@ -24,9 +24,14 @@ EVENTS_PER_PHASE = 150
 WAITING_JOBS = "SELECT 1 FROM step_runs WHERE state = 'ready' AND due_at <= now() LIMIT 1"
 
 
+@pytest.fixture(params=ROLLING_ROUTES)
+def route(request):
+    return ROLLING_ROUTES[request.param]
+
+
 @pytest.fixture(params=["pgmq", pytest.param("rabbitmq", marks=pytest.mark.rabbitmq)])
-def releases(request, empty_database, login, simulator, tmp_path):
-    """This checkout and the next release, with the same settings."""
+def releases(request, route, *, empty_database, login, simulator, tmp_path):
+    """The old and the new release, with the same settings."""
     environment = {
         "DATABASE_URL": login,
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
@@ -35,8 +40,9 @@ def releases(request, empty_database, login, simulator, tmp_path):
     }
     if request.param == "rabbitmq":
         environment["ORDERWRIGHT_BROKER_URL"] = request.getfixturevalue("make_rabbitmq")().start()
-    old = this_release(tmp_path / "old", environment)
-    new = next_release(tmp_path / "new", environment)
+    old_release, new_release = route
+    old = old_release(tmp_path / "old", environment)
+    new = new_release(tmp_path / "new", environment)
     return Installation(old, empty_database), Installation(new, empty_database)
 
 
