@@ -323,6 +323,7 @@ def test_scheduling_code_does_not_read_wall_clock() -> None:
     assert len(sources) > 100
     assert set(readers) == {  # no deadline depends on them
         ROOT / "application/time_input.py",  # resolves the times that users type
+        ROOT / "application/concurrency/retry_after.py",  # turns a date in a response into a delay
         ROOT / "workers/step_worker/call_pools.py",  # aligns the latency probes of all workers
         ROOT / "entrypoints/web/incoming_webhooks.py",  # checks the age of a signature
         ROOT / "entrypoints/bootstrap/doctor.py",  # reports the age of a backup
