@@ -17,4 +17,143 @@ DROP TABLE IF EXISTS orderwright_build.attention_orders_v1, orderwright_build.at
 
 DELETE FROM projection_versions WHERE slot = 'build' AND name = 'attention';
 
+-- A restored or copied database refuses processes until an operator confirms it.
+ALTER TABLE restores ADD COLUMN waits_because text;
+COMMENT ON COLUMN restores.waits_because IS 'the sign of a restore or copy, until orderwright resume clears it';
+
+ALTER TABLE installation ADD COLUMN database_id text;
+COMMENT ON COLUMN installation.database_id IS 'this_database(), from the first use on';
+
+-- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
+SET LOCAL check_function_bodies = off; -- they may call each other
+
+CREATE OR REPLACE FUNCTION advance_counters(reason text DEFAULT 'the database was restored; later changes of the settings are lost')
+RETURNS void LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    previous_us bigint;
+    now_us bigint;
+    elapsed_s bigint;
+    epoch bigint;
+    next_version bigint;
+    owner_ids regclass := pg_get_serial_sequence('holders', 'id');
+BEGIN
+    -- The lock serializes callers, and keeps a concurrent settings change from being overwritten.
+    LOCK TABLE settings_changes IN SHARE ROW EXCLUSIVE MODE;
+    now_us := extract(epoch FROM clock_timestamp()) * 1000000;
+    SELECT i.webhook_sequence_offset INTO previous_us FROM installation i;
+    UPDATE installation
+    SET webhook_sequence_offset = CASE WHEN now_us > previous_us THEN now_us ELSE previous_us + 1000000000 END
+    WHERE single_row;
+
+    PERFORM setval('event_positions', nextval('event_positions')
+        + 100000 * greatest(extract(epoch FROM clock_timestamp() - (last_known_state()).since), 1)::bigint);
+
+    epoch := nextval('epochs');
+    PERFORM setval('epochs', CASE WHEN now_us > epoch THEN now_us ELSE epoch + 1000000000 END);
+
+    -- The offset is also the time of the previous call. The first call counts from 2025.
+    elapsed_s := greatest(now_us / 1000000 - greatest(previous_us / 1000000, 1735689600), 0);
+    PERFORM setval(owner_ids, nextval(owner_ids) + 100000 + elapsed_s);
+
+    SELECT CASE WHEN now_us / 1000 > coalesce(max(c.version), 0) THEN now_us / 1000 ELSE max(c.version) + 1000 END
+    INTO next_version FROM settings_changes c;
+    INSERT INTO settings_changes (version, request, document, who, why)
+    VALUES (next_version, 'advance counters ' || next_version,
+        coalesce((SELECT c.document FROM settings_changes c ORDER BY c.version DESC LIMIT 1), '{}'), 'orderwright', reason);
+END $$;
+
+REVOKE EXECUTE ON FUNCTION advance_counters(text) FROM PUBLIC;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION advance_counters(text) SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION awaited_confirmation() RETURNS text LANGUAGE sql SECURITY DEFINER AS $$
+    SELECT coalesce(sign_of_restore(), (SELECT max(r.waits_because) FROM restores r))
+$$;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION awaited_confirmation() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION notice_history() RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    mine record;
+    sign text := sign_of_restore();
+    is_new_timeline boolean;
+BEGIN
+    SELECT * INTO mine FROM this_history();
+    UPDATE installation SET database_id = this_database() WHERE database_id IS NULL;
+    IF sign IS NULL AND EXISTS (SELECT FROM histories h WHERE h.system = mine.system AND h.timeline = mine.timeline) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO histories (system, timeline, head)
+    SELECT mine.system, mine.timeline, coalesce(max(e.position), 0) FROM events e
+    ON CONFLICT DO NOTHING;
+    is_new_timeline := FOUND;
+    UPDATE installation SET events_oid = to_regclass('events'), database_id = this_database()
+    WHERE events_oid <> to_regclass('events') OR database_id <> this_database();
+    IF NOT (is_new_timeline OR FOUND) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO restores (at, since, head, waits_because)
+    SELECT clock_timestamp(), s.since, s.head, sign FROM last_known_state() s;
+    DELETE FROM web_sessions;
+    -- Check the pick list and the backorders now, not at their next timer. These steps are safe to run early.
+    UPDATE step_runs r SET due_at = clock_timestamp(), wake_at = clock_timestamp()
+    WHERE r.ctid = ANY (ARRAY(
+        SELECT s.ctid FROM step_runs s
+        WHERE s.step IN ('ship', 'allocate') AND s.state = 'ready' AND s.due_at > clock_timestamp()
+        FOR UPDATE SKIP LOCKED));
+    PERFORM advance_counters('the database was restored or failed over; later changes of the settings may be lost');
+    RETURN true;
+END $$;
+
+-- Who may make temporary tables must not be able to put one in place of ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION notice_history() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION sign_of_restore() RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    mine record := this_history();
+BEGIN
+    IF NOT EXISTS (SELECT FROM installation i WHERE i.events_oid = to_regclass('events')) THEN
+        RETURN 'its tables were loaded from another database or a dump';
+    ELSIF NOT EXISTS (SELECT FROM histories h WHERE h.system = mine.system) THEN
+        -- A new server can repeat the object IDs. pg_upgrade keeps the rows' transaction IDs, and a dump gives them one.
+        IF (SELECT e.xmin FROM events e ORDER BY e.position LIMIT 1)
+            = (SELECT e.xmin FROM events e ORDER BY e.position DESC LIMIT 1)
+        THEN
+            RETURN 'its tables were loaded into another server';
+        END IF;
+    ELSIF EXISTS (SELECT FROM installation i WHERE i.database_id <> this_database()) THEN
+        RETURN 'it was created from a template or as a branch';
+    ELSIF NOT EXISTS (SELECT FROM histories h WHERE h.system = mine.system AND h.timeline = mine.timeline) THEN
+        IF concat(current_setting('recovery_target'), current_setting('recovery_target_time'),
+            current_setting('recovery_target_lsn'), current_setting('recovery_target_name'),
+            current_setting('recovery_target_xid')) <> ''
+        THEN
+            RETURN 'it was recovered to a point in time';
+        ELSIF pg_last_wal_replay_lsn() IS NOT NULL AND current_setting('restore_command') = '' THEN
+            RETURN NULL; -- a promotion without an archive, as after every start of Patroni
+        -- A standby runs before the last commit. A restored server starts after it, and so does a crashed one.
+        ELSIF pg_postmaster_start_time() > (last_known_state()).since + interval '10 minutes' THEN
+            RETURN 'its server began a new timeline from old data';
+        END IF;
+    END IF;
+    RETURN NULL;
+END $$;
+
+CREATE OR REPLACE FUNCTION this_database() RETURNS text LANGUAGE sql AS $$
+    SELECT concat_ws('/', d.oid, nullif(current_setting('neon.timeline_id', true), ''))
+    FROM pg_database d WHERE d.datname = current_database()
+$$;
+-- End of the copied functions.
+
 SELECT end_older_processes();
