@@ -1,6 +1,6 @@
 """The context passed to each fault scenario: load generation, fault injection and progress queries.
 
-`ORDERWRIGHT_CHAOS_LENGTH` multiplies the duration and order count of the long-running scenarios.
+`ORDERWRIGHT_TEST_CHAOS_LENGTH` multiplies the duration and order count of the long-running scenarios.
 """
 
 import json
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from tests.kit.servers.rabbitmq import RabbitNode
 
 TIMEOUT_S = 90.0
-SCALE = int(os.environ.get("ORDERWRIGHT_CHAOS_LENGTH", "1"))
+SCALE = int(os.environ.get("ORDERWRIGHT_TEST_CHAOS_LENGTH", "1"))
 
 
 class Run:

@@ -12,8 +12,8 @@ from tests.kit.deployment.deployment import Deployment, DeploymentConfig, start_
 from tests.kit.deployment.load import Order, Submission, make_orders
 from tests.kit.servers.rabbitmq import RabbitNode
 
-ORDERS = int(os.environ.get("ORDERWRIGHT_CHAOS_ORDERS", "200"))
-SEED = int(os.environ.get("ORDERWRIGHT_CHAOS_SEED", "1"))
+ORDERS = int(os.environ.get("ORDERWRIGHT_TEST_CHAOS_ORDERS", "200"))
+SEED = int(os.environ.get("ORDERWRIGHT_TEST_CHAOS_SEED", "1"))
 VICTIMS = ("worker-1", "worker-2", "relay", "projector", "simulator", "client", "postgres")
 SETTLE_S = 60 + ORDERS / 20
 

@@ -15,8 +15,8 @@ from tests.kit.faults import rabbitmq
 from tests.kit.servers.selection import Node
 from tests.kit.waiting import await_that
 
-ORDERS = int(os.environ.get("ORDERWRIGHT_CHAOS_ORDERS", "200")) // 2
-SEED = int(os.environ.get("ORDERWRIGHT_CHAOS_SEED", "1"))
+ORDERS = int(os.environ.get("ORDERWRIGHT_TEST_CHAOS_ORDERS", "200")) // 2
+SEED = int(os.environ.get("ORDERWRIGHT_TEST_CHAOS_SEED", "1"))
 STEPS = (
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "close", "cancel"),
     *("void", "refund_label", "expire"),

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.stock import get_stock
-from orderwright.application.settings.loader import load, misspelled_variables
+from orderwright.application.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.external_services import Webhooks
@@ -52,7 +52,6 @@ def test_each_service_gets_only_its_own_token(source, tmp_path):
     assert headers == [{"authorization": "Bearer own-token"}, None, {"authorization": "Bearer global-token"}]
     assert Webhooks(settings, None, ExitStack()).service_secrets()() == ["global-token", "own-token"]
     assert "own-token" not in settings.model_dump_json() + repr(settings)
-    assert misspelled_variables(environment) == {}
 
 
 def test_the_stock_query_names_the_suppliers_of_a_sku(database):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-REQUIRE_NODE = "ORDERWRIGHT_REQUIRE_NODE"
+REQUIRE_NODE = "ORDERWRIGHT_TEST_REQUIRE_NODE"
 
 
 def install_node_tools(directory: Path) -> Path:

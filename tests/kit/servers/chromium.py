@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 
-REQUIRE_CHROMIUM = "ORDERWRIGHT_REQUIRE_CHROMIUM"
+REQUIRE_CHROMIUM = "ORDERWRIGHT_TEST_REQUIRE_CHROMIUM"
 DISABLED_FEATURES = (
     *("BackForwardCache", "RenderDocument", "SpareRendererForSitePerProcess", "ProactivelySwapBrowsingInstance"),
     *("InitialWebUI", "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup"),

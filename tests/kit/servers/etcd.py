@@ -350,7 +350,7 @@ class EtcdCluster:
             member.kill()
 
 
-REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"
+REQUIRE_ETCD = "ORDERWRIGHT_TEST_REQUIRE_ETCD"
 
 
 def require_etcd() -> None:

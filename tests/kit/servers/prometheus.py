@@ -16,7 +16,7 @@ import pytest
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
-REQUIRE_PROMETHEUS = "ORDERWRIGHT_REQUIRE_PROMETHEUS"
+REQUIRE_PROMETHEUS = "ORDERWRIGHT_TEST_REQUIRE_PROMETHEUS"
 
 
 def require_prometheus() -> None:

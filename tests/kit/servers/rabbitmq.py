@@ -24,7 +24,7 @@ from tests.kit.servers.certificates import Certificates
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import comes_true
 
-REQUIRE_RABBITMQ = "ORDERWRIGHT_REQUIRE_RABBITMQ"
+REQUIRE_RABBITMQ = "ORDERWRIGHT_TEST_REQUIRE_RABBITMQ"
 HOME_VARIABLE = "ORDERWRIGHT_TEST_RABBITMQ_HOME"
 START_TIMEOUT_S = 90.0
 STOP_TIMEOUT_S = 30.0

@@ -19,7 +19,7 @@ from tests.kit.logs import capture_logs
 from tests.kit.servers.certificates import Certificates
 
 DEBIAN = Path("/usr/lib/postgresql")
-REQUIRE = "ORDERWRIGHT_REQUIRE_POSTGRES"
+REQUIRE = "ORDERWRIGHT_TEST_REQUIRE_POSTGRES"
 
 
 def server_with_tls() -> Binaries:
