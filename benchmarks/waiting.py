@@ -48,7 +48,11 @@ def measure(*, has_webhook: bool) -> DailyRequests:
         for module in (carrier, easypost):
             stack.enter_context(patch.object(module, "datetime")).now = lambda _zone: store.now()
         account = stack.enter_context(closing(easypost.FakeEasyPost()))
-        values = account.settings("north") | {"warehouse_service": "manual", "gateway_url": account.url}
+        values = account.settings("north") | {
+            "warehouses": "north",
+            "warehouse_service": "manual",
+            "gateway_url": account.url,
+        }
         if not has_webhook:
             del values["easypost_webhook_secret"]
         shipments = MemoryShipments()

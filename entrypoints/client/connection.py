@@ -56,7 +56,7 @@ def open_runtime(*, database_url: str | None = None, broker_url: str | None = No
 def _load_settings(flags: dict[str, str | None]) -> "Settings":
     from orderwright.application.settings.loader import load
 
-    settings, _ = load(flags, warn=log.warning)
+    settings, _ = load(flags)
     return settings
 
 

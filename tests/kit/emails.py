@@ -33,6 +33,7 @@ def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]
         defaults = {
             "mail_service": f"smtp://127.0.0.1:{server.port}",
             "mail_from": "Shop <orders@shop.example>",
+            "warehouses": "north",
             "ship_from": {"north": WAREHOUSE},
         }
         loaded = load(defaults | settings, environment={})[0]

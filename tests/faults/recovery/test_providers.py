@@ -160,7 +160,12 @@ def easypost(open_shop, monkeypatch):
     monkeypatch.setattr(label_history, "PAGE_SIZE", 2)
     with closing(FakeEasyPost()) as account, ExitStack() as stack:
         shop = open_shop(structs.replace(STRIPE, sender="person"))
-        values = {**account.settings("north"), "warehouse_service": "manual", "gateway_url": account.url}
+        values = {
+            **account.settings("north"),
+            "warehouses": "north",
+            "warehouse_service": "manual",
+            "gateway_url": account.url,
+        }
 
         def connect():
             router = build_router(load(values, environment={})[0], stack)

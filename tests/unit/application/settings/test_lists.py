@@ -7,6 +7,8 @@ import pytest
 from orderwright.application.customer_page.links import CustomerLinks, _token
 from orderwright.application.settings.loader import load
 from orderwright.application.settings.secret_kinds import kind_function
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.gateways.stripe.provider import _webhook_source
 
@@ -22,12 +24,13 @@ FORMATS = {
 in_each_format = pytest.mark.parametrize("write", FORMATS.values(), ids=FORMATS)
 
 
-def settings(warn=print, **values):
-    return load(environment={f"ORDERWRIGHT_{name.upper()}": text for name, text in values.items()}, warn=warn)[0]
+def settings(**values):
+    return load(environment={f"ORDERWRIGHT_{name.upper()}": text for name, text in values.items()})[0]
 
 
 def links(keys):
-    return CustomerLinks.from_settings(settings(customer_url="https://shop.example", customer_link_keys=keys))
+    """Bypass the loader, which refuses some values with which earlier releases signed links."""
+    return CustomerLinks.from_settings(Settings(customer_url="https://shop.example", customer_link_keys=keys))
 
 
 def token(keys):
@@ -56,10 +59,16 @@ def test_links_open_after_the_old_key_is_removed(write):
 def test_the_first_word_signs_links_as_in_earlier_releases(write):
     keys = write([NEW, OLD])
     assert token(keys) == _token(keys.split()[0], "A-1", "owner")
-    warnings = []
-    settings(warnings.append, customer_link_keys=keys)
-    assert len(warnings) == (keys != f"{NEW} {OLD}")
-    assert NEW not in str(warnings)
+
+
+@pytest.mark.parametrize("write", [",".join, ", ".join, json.dumps])
+def test_a_signing_key_with_punctuation_is_refused_and_the_correction_keeps_its_links(write):
+    keys = write([NEW, OLD])
+    with pytest.raises(Misconfigured, match="customer_link_keys") as refusal:
+        settings(customer_link_keys=keys)
+    assert NEW not in str(refusal.value)
+    corrected = settings(customer_url="https://shop.example", customer_link_keys=f"{NEWEST} {keys}")
+    assert CustomerLinks.from_settings(corrected).order_id(token(keys)) == "A-1"
 
 
 def test_a_part_of_a_key_with_a_comma_is_not_a_key():

@@ -48,7 +48,9 @@ def modes(directory: Path) -> dict[str, int]:
 def test_flags_become_a_settings_file_and_secrets_become_private_files(program, tmp_path):
     path = tmp_path / "new" / "shop.toml"
     sender = {**SENDER, "name": 'Tee "Süd" \\ Co', "tax_ids": [{"type": "VAT", "number": "1", "country": "DE"}]}
-    result = program.call("init", *OFFLINE, "--config", str(path), "--ship-from", json.dumps({"A.1": sender}))
+    result = program.call(
+        "init", *OFFLINE, "--config", str(path), "--ship-from", json.dumps({"MAIN": SENDER, "A.1": sender})
+    )
     assert result.code == 0, result.err
     assert modes(path.parent) == dict.fromkeys(
         ["shop.toml", "master_key", "customer_link_keys", "stripe_secret_key"], 0o600

@@ -20,7 +20,13 @@ def make_router(account):
     """Build the adapter from settings, as a worker does."""
 
     def make(shipments=None, **changes):
-        values = {**account.settings("north"), "warehouse_service": "manual", "gateway_url": account.url, **changes}
+        values = {
+            **account.settings("north"),
+            "warehouses": "north",
+            "warehouse_service": "manual",
+            "gateway_url": account.url,
+            **changes,
+        }
         return build_router(load(values, environment={})[0], stack, None, shipments)
 
     with ExitStack() as stack:

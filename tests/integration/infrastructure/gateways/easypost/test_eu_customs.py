@@ -103,6 +103,6 @@ def test_one_manufacturer_id_cannot_stand_for_all_products(make_router):
 )
 def test_doctor_names_the_exported_products_without_an_identifier(account, origin, entries, named):
     changes = {"products": json.dumps(entries), "ship_from": json.dumps({"north": SENDER | {"country": origin}})}
-    settings, _ = load(account.settings() | changes, environment={})
+    settings, _ = load(account.settings() | changes | {"warehouses": "north"}, environment={})
     risks = [setting.risk for setting in recommended_settings(settings) if setting.name == "products"]
     assert [risk.partition(": ")[2] for risk in risks] == named
