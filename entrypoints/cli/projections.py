@@ -217,7 +217,7 @@ def replay(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option(
             "--changed",
-            help="rebuild only the custom projections that are new, or whose `version` differs from that of their tables",
+            help="rebuild only the custom projections that are new, or whose `version` or source file has changed",
         ),
     ] = False,
     dry_run: Annotated[
@@ -336,7 +336,7 @@ def _run_replay(
             )
         if not outcome.reason and name not in new_or_changed and name in projections.configured_names():
             cli.echo(
-                f"warning: {name} is still version {outcome.version}. If you changed this projection's code, a "
+                f"warning: {name} is still version {outcome.version}. If you changed only a module that it imports, a "
                 "running projector still uses the old code and may write wrong rows. In that case, increase the "
                 f"projection's `version`, run `orderwright replay {name}` again, and restart the projector"
             )

@@ -37,6 +37,7 @@ class Checkpoint:
     partition: int
     barrier: int | None
     live_version: int | None
+    live_fingerprint: str | None
     refill_to: int
 
 
@@ -126,7 +127,7 @@ def swap_partitions(connection: Connection, model: str) -> bool:
 def _read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
     rows = connection.execute(_SQL["checkpoints"], {"names": list(checkpoint_names)}).fetchall()
     return [
-        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier, version, refill_to)
-        for name, position, stopped_at, partitions, partition, barrier, version, refill_to in rows
+        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier, version, fingerprint, refill_to)
+        for name, position, stopped_at, partitions, partition, barrier, version, fingerprint, refill_to in rows
         if position is not None
     ]

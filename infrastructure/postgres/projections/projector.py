@@ -66,6 +66,7 @@ class PostgresProjector:
         self._names: list[str] | None = None
         self._reached: dict[str, int] = {}
         self._failed_at: dict[str, int] = {}
+        self._code = {model.name: _CodeCheck(model) for model in self._models}
 
     def advance(self, held: Mapping[str, Grant] | None = None) -> AdvanceResult:
         """Apply the next page to every partition that is neither stopped nor locked by another process.
@@ -166,7 +167,8 @@ class PostgresProjector:
             result.changed |= len(locked) < len(acquired)
             moves: dict[str, int] = {}
             for model, group in groups:
-                advance = _CatchUp(connection, model, self._pages[model.name], self._failed_at, result, moves)
+                pages, code = self._pages[model.name], self._code[model.name]
+                advance = _CatchUp(connection, model, pages, code, self._failed_at, result, moves)
                 self._reached |= advance.run([checkpoint for checkpoint in locked if checkpoint.name in group], mark)
             checkpoints.move(connection, moves)
             reach("before_projector_commit")
@@ -205,6 +207,32 @@ class PostgresProjector:
         return self._mark.observe(head[0], appenders), head[0]
 
 
+class _CodeCheck:
+    """Decides whether a projector's code may write a projection's live tables.
+
+    A projector may start on tables that other code of the same version built, for example after the fix of a handler.
+    It stops if a replay with other code replaces them while it runs, because its rows would spoil the rebuilt tables.
+    """
+
+    def __init__(self, model: Projection) -> None:
+        self._model = model
+        self._own = None if model.built_in else versions.of_code(model).fingerprint  # a deploy may replace the file
+        self._accepted: str | None = None
+
+    def mismatch(self, checkpoint: Checkpoint) -> str:
+        """Return why this code must not write the tables, or "" if it may."""
+        reason = versions.mismatch(self._model, checkpoint.live_version)
+        if self._model.built_in:
+            return reason
+        if self._accepted is None or checkpoint.live_fingerprint == self._own:
+            self._accepted = checkpoint.live_fingerprint
+        if not reason and checkpoint.live_fingerprint != self._accepted:
+            return (
+                f"the tables of {self._model.name} were rebuilt with other code: restart the projector with that code"
+            )
+        return reason
+
+
 @dataclass(frozen=True, slots=True)
 class _CatchUp:
     """One catch-up iteration for one read model, inside the caller's transaction."""
@@ -212,6 +240,7 @@ class _CatchUp:
     connection: Connection
     model: Projection
     pages: EventPageReader
+    code: _CodeCheck
     failed_at: MutableMapping[str, int]
     result: AdvanceResult
     moves: dict[str, int]
@@ -228,7 +257,7 @@ class _CatchUp:
             for checkpoint in locked
             if checkpoint.stopped_at is None or self.failed_at.get(checkpoint.name) != checkpoint.stopped_at
         ]
-        if runnable and (reason := versions.mismatch(self.model, runnable[0].live_version)):
+        if runnable and (reason := self.code.mismatch(runnable[0])):
             for checkpoint in runnable:
                 if checkpoint.position < mark or not self.model.built_in:
                     self._record_stop(checkpoint.name, checkpoint.position + 1, reason)

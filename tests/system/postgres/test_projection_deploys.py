@@ -11,6 +11,7 @@ from tests.kit.waiting import await_that
 PAGE = Page("docs/how-to/event-feed.md")
 FIRST = Page("examples/daily_revenue.py").text
 SECOND = FIRST.replace("version = 1", "version = 2").replace("net=captured", "net=2 * captured")
+SAME_VERSION = FIRST.replace("net=captured", "net=3 * captured")
 
 
 def test_the_same_commands_install_change_and_roll_back_a_projection(database, tmp_path):
@@ -27,13 +28,14 @@ def test_the_same_commands_install_change_and_roll_back_a_projection(database, t
     assert program.call(*migrate).code == 0
     assert deploy() == (["daily_revenue"], [(5,)])
     assert deploy() == ([], [(5,)])
-    for code, net in [(SECOND, 10), (FIRST, 5)]:
+    for code, net in [(SECOND, 10), (FIRST, 5), (SAME_VERSION, 15)]:
         (tmp_path / "daily_revenue.py").write_text(code)
         result = program.call(*migrate)
         assert (result.code, "replay --changed" in result.err, "nothing to do" in result.err) == (0, True, False)
         fixes = {row["check"]: row["fix"] for row in program.call("doctor", "--json").json()}
         assert "replay --changed" in fixes["projection daily_revenue"]
         assert deploy() == (["daily_revenue"], [(net,)])
+    assert deploy() == ([], [(15,)])
 
     for broken in (FIRST.replace('"net": "bigint"', '"net": "numeric"'), "import missing_module"):
         (tmp_path / "daily_revenue.py").write_text(broken)
