@@ -11,7 +11,17 @@ from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.application.privacy.customer_keys import CustomerMatch
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.label_documents import LabelDocuments
-from orderwright.commands import CancelOrder, CreateReturn, DismissItem, HoldOrder, ReleaseOrder, ShipParcel
+from orderwright.commands import (
+    CancelOrder,
+    CancelReturn,
+    CreateReturn,
+    DeliveryOutcome,
+    DismissItem,
+    HoldOrder,
+    RecordDelivery,
+    ReleaseOrder,
+    ShipParcel,
+)
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.outside import BuyLabel
 from orderwright.entrypoints.bootstrap import Runtime
@@ -20,7 +30,7 @@ from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.kit.contracts.store_helpers import queue_request
 from tests.kit.fixtures.labels import NAME, buy
-from tests.kit.postgres.projections import catch_up
+from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 from tests.kit.shop.pipeline import drive
 
@@ -145,16 +155,51 @@ def test_a_return_label_has_the_customer_as_its_sender(shop, labels):
     assert text_of(labels.by_key(request.key))[1:3] == ["FROM", NAME]
 
 
+def deliver(shop):
+    for command in (ShipParcel("o1"), RecordDelivery("o1", parcel=1, outcome=DeliveryOutcome.DELIVERED)):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+
+
+def files_after(shop, database, *, days, in_append=False):
+    """Let the days pass, store another file, and return the keys of the earlier files that remain."""
+    catch_up(database)
+    shop.store.sql(f"UPDATE label_documents SET stored_at = stored_at - interval '{days} days'")
+    files = {"new": EncryptedLabel("owner", "image/png", b"data")}
+    if in_append:
+        shop.store.append([queue_request(label_files=files)])
+    else:
+        shop.store.label_files.add(files)
+    return {key for (key,) in execute(database, "SELECT key FROM label_documents WHERE key <> 'new'")}
+
+
 @pytest.mark.parametrize("in_append", [False, True])
-def test_storing_a_file_deletes_expired_ones(shop, in_append):
-    files, label = shop.store.label_files, EncryptedLabel("owner", "image/png", b"data")
-    for key in ("expired", "kept", "new"):
-        shop.store.sql("UPDATE label_documents SET stored_at = stored_at - interval '50 days'")
-        if in_append:
-            shop.store.append([queue_request(label_files={key: label})])
-        else:
-            files.add({key: label})
-    assert [files.get(key) for key in ("expired", "kept", "new")] == [None, label, label]
+def test_storing_a_file_deletes_the_expired_ones_of_closed_orders(shop, labels, database, in_append):
+    buy(shop)
+    deliver(shop)
+    assert files_after(shop, database, days=89, in_append=in_append) == {"o1+1:label:1"}
+    assert files_after(shop, database, days=2, in_append=in_append) == set()
+
+
+def test_an_expired_label_stays_while_its_parcel_or_return_is_open(shop, labels, database):
+    buy(shop)
+    assert files_after(shop, database, days=91) == {"o1+1:label:1"}
+    assert labels.of_parcel(shop.view("o1"), 1).content
+    deliver(shop)
+    shop.handler.execute(CreateReturn("o1", label=True), actor="test")
+    drive(shop, lambda: "ReturnLabelPurchased" in shop.event_types("o1"), wake_ready_jobs=True)
+    assert files_after(shop, database, days=91) == {"o1:return:1:label:1"}
+    shop.handler.execute(CancelReturn("o1", number=1), actor="test")
+    assert files_after(shop, database, days=2) == set()
+
+
+def test_labels_that_must_stay_do_not_delay_the_deletion_of_others(shop, labels, database):
+    unknown = {f"unknown{number}+1:label:1" for number in range(30)}  # as during a refill of the read models
+    shop.store.label_files.add(dict.fromkeys(unknown, EncryptedLabel("owner", "image/png", b"data")))
+    buy(shop)
+    deliver(shop)
+    files_after(shop, database, days=91)
+    assert files_after(shop, database, days=0) == unknown
 
 
 def test_a_customer_export_includes_shipping_and_return_labels(shop, labels, database):
