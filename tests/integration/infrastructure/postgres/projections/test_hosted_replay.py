@@ -174,16 +174,11 @@ def test_an_administrators_replay_creates_tables_for_the_owner(hosted, is_publis
     rebuild(hosted.direct_dsn, Sums(), resume="required")
 
 
-def test_a_repeatable_read_report_keeps_its_rows_only_if_it_locks_the_table_first(dsn):
-    with psycopg.connect(dsn) as report:
+def test_a_repeatable_read_report_of_another_role_keeps_its_rows(hosted, dsn):
+    with psycopg.connect(hosted.admin_dsn) as report:
         report.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         report.execute("SELECT 1")
         rebuild(dsn, Sums())
-        assert report.execute("TABLE sums").rowcount == 0
-        report.commit()
-        report.execute("LOCK TABLE sums IN ACCESS SHARE MODE; SELECT 1")
-        with pytest.raises(StoreUnavailable):
-            rebuild(dsn, Sums(), switch_timeout_s=0)
         assert report.execute("TABLE sums").rowcount == 1
 
 

@@ -250,6 +250,28 @@ def test_switch_times_out_behind_a_long_reader(database: str) -> None:
     assert tables(database) == before
 
 
+@pytest.mark.parametrize("isolation", ["REPEATABLE READ", "SERIALIZABLE"])
+def test_a_report_that_began_before_the_switch_keeps_its_rows(database: str, isolation: str) -> None:
+    store_events(database, generate_history(30, 60).appended)
+    catch_up(database)
+    before = tables(database), table_definitions(database)
+    query = "SELECT * FROM order_summary_v1 ORDER BY order_id"
+    rows = execute(database, query)
+    with psycopg.connect(database) as report:
+        report.execute(f"SET TRANSACTION ISOLATION LEVEL {isolation}; SELECT 1")
+        assert rebuild(database, ["order_summary"]) == []
+        assert report.execute(query).fetchall() == rows != []
+    assert (tables(database), table_definitions(database)) == before
+
+
+def test_without_a_report_the_switch_copies_no_rows(database: str) -> None:
+    store_events(database, generate_history(30, 60).appended)
+    table = "SELECT 'order_summary_v1'::regclass::oid"
+    before = execute(database, table)
+    assert rebuild(database, ["order_summary"], page=10) == []
+    assert execute(database, table) != before
+
+
 def test_only_existing_projections_can_be_rebuilt(database: str) -> None:
     with pytest.raises(Misconfigured, match="no projection 'orders'"):
         PostgresRebuild(database, ["orders"])
