@@ -116,6 +116,8 @@ class OrderCommand(ABC):
     """Whether `decide` reads the stock of `new_skus`, or of their components, at every warehouse."""
     resolves_variations: ClassVar[bool] = False
     """Whether a variation among `new_skus` means its parent. A connector has already chosen the SKUs of its lines."""
+    applies_warehouse_rule: ClassVar[bool] = False
+    """Whether the command calls the shop's warehouse rule, so that a process which lacks the rule must refuse it."""
     links_replacements: ClassVar[bool] = False
     """Whether all direct and indirect replacements of the order count as linked orders."""
     explanations: ClassVar[tuple[str, ...]] = ("note",)

@@ -1,47 +1,56 @@
-"""Check that all workers run the same custom steps and business rules, and use the current settings.
+"""Check that no worker lacks a custom step or business rule, and that all use the same code and the current settings.
 
-The worker that checks an order's risk also plans its steps and applies the hold rule. If that worker lacks an approval
-step, the order ships without approval. Each worker therefore stores a description of the code that it has loaded.
-The description also has the fingerprints of its settings, which show whether it needs a restart.
+Each worker stores a description of the code that it has loaded, by the names that the database records
+(`engine/required_code.py`). The description also has the steps that the worker runs, and the fingerprints of its
+settings, which show whether it needs a restart.
 """
 
 import hashlib
 import inspect
+import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from orderwright.application.custom_steps.definition import CustomStep, load_steps, planned
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.engine.required_code import lacking, remedy
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.application.settings.fingerprints import SettingFingerprints
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.user_code import import_object
+from orderwright.domain.process.core.jobs import Step
 
 CHECK = "steps and rules"
 SETTINGS_CHECK = "running settings"
 MAX_LISTED = 5
 _SETTING = "setting "  # the prefix of a fingerprint's key in a description
+_STEPS = "runs steps"
+
+Workers = Sequence[tuple[str, Mapping[str, str]]]
+"""The name and the description of each running worker."""
 
 
 def describe(settings: Settings) -> dict[str, str]:
-    """Describe this process's steps and rules by setting name. Call it at startup, before the files can change."""
+    """Describe this process's steps and rules by name. Call it at startup, before the files can change."""
     rules = {"hold_rule": settings.hold_rule, "warehouse_rule": settings.warehouse_rule}
     described = {name: f"{path} ({_checksum(_source(import_object(path)))})" for name, path in rules.items() if path}
-    if steps := load_steps(settings.custom_steps):
-        described["custom_steps"] = ", ".join(map(_describe_step, steps.values()))
-    return described
+    steps = load_steps(settings.custom_steps)
+    return described | {f"step:{name}": _step_checksum(step) for name, step in steps.items()}
 
 
 def reporter(
-    settings: Settings, fingerprints: SettingFingerprints, save: Callable[[LeaseOwner, dict[str, str]], None]
+    code: dict[str, str],
+    steps: Collection[Step],
+    fingerprints: SettingFingerprints,
+    save: Callable[[LeaseOwner, dict[str, str]], None],
 ) -> Callable[[LeaseOwner], None]:
     """Return a function that stores a worker's description if its lease or one of its secrets has changed."""
-    code = describe(settings)
+    constant = code | {_STEPS: " ".join(sorted(steps))}
     saved = None
 
     def report(owner: LeaseOwner) -> None:
         nonlocal saved
-        described = code | {_SETTING + name: value for name, value in fingerprints.current().items()}
+        described = constant | {_SETTING + name: value for name, value in fingerprints.current().items()}
         if (owner, described) != saved:
             save(owner, described)
             saved = owner, described
@@ -49,7 +58,7 @@ def reporter(
     return report
 
 
-def examine_settings(workers: Sequence[tuple[str, Mapping[str, str]]], own: SettingFingerprints) -> Iterator[Finding]:
+def examine_settings(workers: Workers, own: SettingFingerprints) -> Iterator[Finding]:
     """Compare the running workers with this process. Yields nothing if none has stored its fingerprints."""
     names_by_difference = defaultdict(list)
     for name, described in workers:
@@ -65,32 +74,71 @@ def examine_settings(workers: Sequence[tuple[str, Mapping[str, str]]], own: Sett
         yield Finding.ok(SETTINGS_CHECK, "the running workers use the shared settings and keys that this command has")
 
 
-def examine(workers: Sequence[tuple[str, Mapping[str, str]]]) -> Iterator[Finding]:
-    """Compare the running workers, given as names and descriptions. Yields nothing if none has steps or rules."""
-    settings = sorted(
-        {setting for _, described in workers for setting in described if not setting.startswith(_SETTING)}
-    )
-    differences = []
-    for setting in settings:
-        names_by_value = defaultdict(list)
-        for name, described in workers:
-            names_by_value[described.get(setting, "unset")].append(name)
-        if len(names_by_value) > 1:
-            variants = (f"{value} on {_list_names(names)}" for value, names in names_by_value.items())
-            differences.append(f"{setting} is {', but '.join(variants)}")
-    if differences:
-        fix = (
-            "give every worker the same settings and modules, and restart it; then check the recent orders, "
-            "which may have missed a step or hold"
-        )
+def examine(workers: Workers, recorded: Collection[str]) -> Iterator[Finding]:
+    """Compare the running workers with the recorded names, and with each other. Yields nothing without a name."""
+    if incomplete := _workers_by_lacking_name(workers, recorded):
+        why = f"workers take no order past a rule or step that they lack: {_list_lacking(incomplete)}"
+        yield Finding.fail(CHECK, why, fix=remedy(incomplete))
+    elif differences := list(_differences(workers)):
+        fix = "give every worker the same settings and modules, and restart it; then check the recent orders"
         yield Finding.warn(CHECK, f"the workers differ: {'; '.join(differences)}", fix=fix)
-    elif settings:
-        yield Finding.ok(CHECK, "all running workers have the same custom steps and business rules")
+    elif recorded:
+        yield Finding.ok(CHECK, f"no running worker lacks a rule or step of the shop: {', '.join(recorded)}")
 
 
-def _describe_step(step: CustomStep) -> str:
+def examine_before_upgrade(workers: Workers) -> Iterator[Finding]:
+    """Find the workers that will lack a name once the others have recorded theirs."""
+    if incomplete := _workers_by_lacking_name(workers, workers_by_name(workers)):
+        why = (
+            f"after the upgrade, workers take no order past a rule or step that they lack: {_list_lacking(incomplete)}"
+        )
+        yield Finding.warn(CHECK, why, fix="give every worker the same settings and modules")
+
+
+def workers_by_name(workers: Workers) -> dict[str, list[str]]:
+    """Return the workers that have each rule or step."""
+    found = defaultdict(list)
+    for worker, described in workers:
+        for name in _code(described):
+            found[name].append(worker)
+    return dict(found)
+
+
+def _code(described: Mapping[str, str]) -> dict[str, str]:
+    """Return the rules and steps of a stored description. Up to release 0.11.0, one entry listed all steps."""
+    code = {key: value for key, value in described.items() if key != _STEPS and not key.startswith(_SETTING)}
+    listed = re.findall(r"(\S+) \((checksum \w+)\)", code.pop("custom_steps", ""))
+    return code | {f"step:{name}": checksum for name, checksum in listed}
+
+
+def _workers_by_lacking_name(workers: Workers, recorded: Collection[str]) -> dict[str, list[str]]:
+    found = defaultdict(list)
+    for worker, described in workers:
+        steps = described.get(_STEPS, "").split() or list(Step)
+        for name in lacking(recorded, own=_code(described), steps=steps):
+            found[name].append(worker)
+    return dict(sorted(found.items()))
+
+
+def _list_lacking(incomplete: Mapping[str, Sequence[str]]) -> str:
+    return "; ".join(f"{name} is missing on {_list_names(workers)}" for name, workers in incomplete.items())
+
+
+def _differences(workers: Workers) -> Iterator[str]:
+    """Describe each rule or step of which the workers have several versions."""
+    versions: defaultdict[str, dict[str, list[str]]] = defaultdict(dict)
+    for worker, described in workers:
+        for name, version in _code(described).items():
+            versions[name].setdefault(version, []).append(worker)
+    for name, workers_by_version in sorted(versions.items()):
+        if len(workers_by_version) > 1:
+            variants = (f"{version} on {_list_names(names)}" for version, names in workers_by_version.items())
+            yield f"{name} is {', but '.join(variants)}"
+
+
+def _step_checksum(step: CustomStep) -> str:
     sources = map(_source, (step.when, step.run, step.undo))
-    return f"{step.name} ({_checksum(repr(planned(step)), *sources)})"
+    return _checksum(repr(planned(step)), *sources)
 
 
 def _source(function: object) -> str:

@@ -344,6 +344,7 @@ class MoveParcel(WarehouseReport):
     operation = "move"
     records = (fulfillments.FulfillmentCreated,)
     adds_stock = True  # it releases stock, and reads that of every warehouse
+    applies_warehouse_rule = True
 
     destination: str
 

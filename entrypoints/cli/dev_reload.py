@@ -57,6 +57,7 @@ class Reloader:
             stopped_pids = supervisor.stop(children)
             try:
                 self._runtime.maintenance.release_stopped_workers(stopped_pids)
+                self._runtime.maintenance.remove_unused_shop_code()
             except StoreUnavailable as error:
                 self._cli.echo(f"warning: crash recovery will resume any interrupted steps: {error.reason}")
             for child in children:

@@ -1,4 +1,4 @@
-"""`orderwright rules preview`: try a hold rule or custom steps on past orders."""
+"""`orderwright rules`: try a hold rule or custom steps on past orders, and remove a rule or step from the record."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -8,13 +8,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.application.queries.display_formatting import counted
+from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, usage_errors
+from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.reports.rule_preview import OrderPreview
 
-app = group("rules", "Try your hold rule and custom steps on past orders.")
+app = group("rules", "Try business rules and custom steps, or remove one.")
 
 COLUMNS = ["order_id", "placed_at", "change", "name", "reason"]
 _ORDERS, _DIFFERENT, _ERROR = "orders", "different", "error"
@@ -67,6 +69,39 @@ def preview(
     for label, count in sorted(counts.items()):
         cli.echo(f"  {label}: {count}")
     return REFUSED if counts[_ERROR] else OK
+
+
+@command(app, "remove", example="rules remove hold_rule step:approval")
+def remove(
+    cli: Cli,
+    names: Annotated[list[str], typer.Argument(help="hold_rule, warehouse_rule or step:NAME", show_default=False)],
+    *,
+    dry_run: DryRun = False,
+    yes: Yes = False,
+) -> None:
+    """Confirm that the shop no longer uses a business rule or custom step, so that orders continue without it.
+
+    The database records the rules and steps of every worker that starts, and a worker that lacks one takes no order
+    past it. Remove the rule or step from the settings and restart all workers first.
+    """
+    with cli.runtime() as runtime:
+        recorded = runtime.maintenance.shop_code()
+        for name in names:
+            if name not in recorded:
+                raise NotFound(f"no rule or step {name!a} is recorded; the record has: {', '.join(recorded) or 'none'}")
+            if recorded[name]:
+                raise CommandRefused(
+                    f"running workers still have {name}: {', '.join(recorded[name])}; remove it from their settings "
+                    "and restart them, then repeat this command"
+                )
+        effect = f"let all waiting and new orders continue without {', '.join(names)}"
+        if dry_run:
+            cli.echo(f"this would {effect}")
+            return
+        if not yes:
+            confirm(effect, answer=names[0], prompt="the first name")
+        runtime.maintenance.remove_shop_code(names)
+    cli.echo(f"removed {', '.join(names)}; the waiting orders continue")
 
 
 def _rows(orders: Iterable["OrderPreview"], counts: Counter[str]) -> Iterator[dict[str, Any]]:

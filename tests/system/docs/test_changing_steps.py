@@ -19,7 +19,7 @@ from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, order
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
 
-ADD_BLOCK, REPEAT_OLD_RUNS = Page("docs/operations/deploy-a-step.md").blocks("sh")
+ADD_BLOCK, REPEAT_OLD_RUNS, _ = Page("docs/operations/deploy-a-step.md").blocks("sh")
 REPEAT = REPEAT_OLD_RUNS.replace(" until=1h", "")
 PREVIEW, ADD = ADD_BLOCK.splitlines()
 ALL = "--all-matching step=engraving --reason 'a private remark' --key k --yes"

@@ -72,7 +72,11 @@ TESTED = {
         "system/deploy/test_going_live.py",
     ),
     "docs/operations/change-a-provider.md": (3, "system/ordinary_shops/test_changing_providers.py"),
-    "docs/operations/deploy-a-step.md": (2, "system/docs/test_changing_steps.py"),
+    "docs/operations/deploy-a-step.md": (
+        3,
+        "system/docs/test_changing_steps.py",
+        "system/ordinary_shops/test_changing_rules.py",
+    ),
     "docs/operations/rotate-a-key.md": (1, "system/docs/test_changing_keys.py"),
     "docs/operations/staging.md": (2, "system/docs/test_changing_staging.py", "system/docs/test_changing_export.py"),
     "docs/operations/cluster.md": (

@@ -120,6 +120,21 @@ def test_a_step_that_reloads_interrupt_is_repeated_and_is_no_crash_suspect(proje
         assert project.delivered(1)["steps"][0]["data"] == {"key": (tmp_path / "call-1").read_text()}
 
 
+def test_a_developer_renames_and_removes_a_step_without_a_command(project):
+    project.save("orderwright.toml", SETTINGS)
+    project.save_step("return StepResult.done()")
+    with project.dev() as dev:
+        dev.await_output("registered")
+        project.save("erp.py", STEP.format(body="return StepResult.done()").replace('"erp"', '"export"'))
+        await_that(lambda: dev.log.read_text().count("roles started") == 2, within_s=60)
+        project.submit(1)
+        assert [step["name"] for step in project.delivered(1)["steps"]] == ["export"]
+    project.save("orderwright.toml", "")
+    with project.dev():
+        project.submit(2)
+        assert not project.delivered(2)["steps"]
+
+
 PROJECTION = """\
 from orderwright import Projection, Table, events, handles
 class code(Projection):

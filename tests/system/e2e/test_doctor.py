@@ -128,16 +128,3 @@ def test_jobs_of_a_paused_step_are_not_reported_as_overdue(with_orders: Program,
     make_jobs_overdue(database)
     with_orders.call("settings", "set", "paused=risk", "--reason", "audit")
     assert set(problems(with_orders)) == {"paused steps", "long pause"}
-
-
-def test_a_worker_that_lacks_a_custom_step_is_reported_while_it_runs(program: Program, simulator) -> None:
-    step = "orderwright.CustomStep('approval', before='authorize', timeout=datetime.timedelta(days=1))"
-    (program.folder / "shop_steps.py").write_text(f"import datetime, orderwright\napproval = {step}\n")
-    program.environment["ORDERWRIGHT_GATEWAY_URL"] = simulator.url
-    with program.running("worker", ORDERWRIGHT_CUSTOM_STEPS="shop_steps:approval"), program.running("worker") as other:
-        await_that(lambda: "steps and rules" in problems(program), within_s=60)
-        _, reason = problems(program)["steps and rules"]
-        assert "approval (checksum" in reason
-        assert "unset on " in reason
-        other.stop()
-        assert "steps and rules" not in problems(program)

@@ -65,6 +65,12 @@ def deploy_steps(run: Run, *workers: str) -> None:
     run.arm("none", *workers, ORDERWRIGHT_CUSTOM_STEPS=CUSTOM_STEPS)
 
 
+def remove_steps(run: Run) -> None:
+    """Restore the group's workers, which have no custom steps, for the next row."""
+    run.arm("none")
+    assert run.command("rules", "remove", "step:erp", "step:engraving", "--yes") == 0
+
+
 def submit_waiting_orders(run: Run, count: int) -> list[str]:
     """Return the IDs of new orders that wait for a report of `erp`, and will then need `engraving`."""
     run.shop.configure_simulator(reject_share=0.0, hard_decline_share=0.0)
@@ -112,6 +118,7 @@ def rolling_deploy(run: Run) -> None:
     old.stop()
     deploy_steps(run, old.name)
     check_each_call_was_made_once(run, undone=orders[:8], engraved=orders[8:])
+    remove_steps(run)
 
 
 @row("F276", "a rollback: no worker has the custom steps of open orders, until the next deploy", group="rabbitmq")
@@ -131,3 +138,4 @@ def rollback(run: Run) -> None:
     await_without_failures(run, lambda: run.closed() == 1)
     deploy_steps(run)
     check_each_call_was_made_once(run, undone=orders[1:4], engraved=orders[4:])
+    remove_steps(run)

@@ -32,9 +32,11 @@ def compare(tmp_path, monkeypatch):
         del sys.modules["compared_code"]
         return name, described
 
-    return lambda source, changes: list(
-        shop_code.examine([worker("w1", MODULE, SETTINGS), worker("w2", source, SETTINGS | changes)])
-    )
+    def compare(source, changes):
+        workers = [worker("w1", MODULE, SETTINGS), worker("w2", source, SETTINGS | changes)]
+        return list(shop_code.examine(workers, shop_code.workers_by_name(workers)))
+
+    return compare
 
 
 def test_the_same_code_in_another_directory_is_no_difference(compare):
@@ -44,14 +46,28 @@ def test_the_same_code_in_another_directory_is_no_difference(compare):
 @pytest.mark.parametrize(
     ("source", "changes", "setting"),
     [
-        pytest.param(MODULE, {"custom_steps": []}, "custom_steps", id="missing step"),
-        pytest.param(MODULE.replace("> 5", "> 6"), {}, "custom_steps", id="other condition"),
-        pytest.param(MODULE.replace("allocate", "close"), {}, "custom_steps", id="other point"),
+        pytest.param(MODULE.replace("> 5", "> 6"), {}, "step:erp", id="other condition"),
+        pytest.param(MODULE.replace("allocate", "close"), {}, "step:erp", id="other point"),
         pytest.param(MODULE.replace("None", "'check'"), {}, "hold_rule", id="edited rule"),
-        pytest.param(MODULE, {"warehouse_rule": "compared_code:hold"}, "warehouse_rule", id="added rule"),
     ],
 )
 def test_a_difference_raises_an_alert_that_names_its_setting(compare, source, changes, setting):
     [alert] = select_alerts(compare(source, changes)).values()
     assert alert.why.startswith(f"the workers differ: {setting} is ")
     assert "secret" not in alert.why
+
+
+@pytest.mark.parametrize(
+    ("changes", "name", "worker"),
+    [
+        ({"custom_steps": []}, "step:erp", "w2"),
+        ({"hold_rule": ""}, "hold_rule", "w2"),
+        ({"warehouse_rule": "compared_code:hold"}, "warehouse_rule", "w1"),
+    ],
+)
+def test_a_worker_that_lacks_a_name_fails_the_check_and_raises_an_alert(compare, changes, name, worker):
+    [finding] = compare(MODULE, changes)
+    [alert] = select_alerts([finding]).values()
+    assert finding.state == "fail"
+    assert f"{name} is missing on {worker}" in alert.why
+    assert f"`orderwright rules remove {name}`" in alert.fix
