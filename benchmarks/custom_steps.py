@@ -54,7 +54,7 @@ def measure_steps(dsn: str, *, orders: int, rounds: int) -> tuple[Comparison, Co
             case = Case(name=step, orders=orders, threads=THREADS, step=step, ignored=ignored)
             results.append(process_orders(dsn, case, next(numbers)))
             with psycopg.connect(dsn) as connection:  # the next run must not continue the ignored orders
-                connection.execute("DELETE FROM step_runs; DELETE FROM breakers")
+                connection.execute("DELETE FROM step_runs; DELETE FROM breakers; DELETE FROM shop_code")
     return Comparison(runs["INSTANT"], runs[""]), Comparison(runs["SERVICE_DOWN"], runs["SERVICE_UP"])
 
 

@@ -89,7 +89,7 @@ class Team:
     def await_poll(self):
         """Let each worker's sweep interval end."""
         for worker in self.shop.workers:
-            worker.loop._code_polled_at = float("-inf")
+            worker.loop._code_read_at = float("-inf")
         self.shop.work()
 
 
