@@ -9,6 +9,7 @@ from tests.kit.custom_steps.logged_steps import CALL_LOG, WAITING_COUNTRY
 from tests.kit.waiting import Condition, await_that
 
 GROUP = "custom_steps"
+LACKING_STEPS = ("this worker lacks rules or steps",)
 ORDERS_PER_POINT = 3
 """With two workers, one of them makes a second call, at which the failpoint fires."""
 
@@ -104,7 +105,9 @@ def check_each_call_was_made_once(run: Run, *, undone: list[str], engraved: list
     assert {key.partition("+")[0] for key, _ in calls if ":engraving:" in key} == set(engraved)
 
 
-@row("F275", "a rolling deploy: only one of two workers has the new custom steps", group="rabbitmq")
+@row(
+    "F275", "a rolling deploy: only one of two workers has the new custom steps", group="rabbitmq", errors=LACKING_STEPS
+)
 def rolling_deploy(run: Run) -> None:
     new, old = run.shop.workers()
     deploy_steps(run, new.name)
@@ -121,7 +124,12 @@ def rolling_deploy(run: Run) -> None:
     remove_steps(run)
 
 
-@row("F276", "a rollback: no worker has the custom steps of open orders, until the next deploy", group="rabbitmq")
+@row(
+    "F276",
+    "a rollback: no worker has the custom steps of open orders, until the next deploy",
+    group="rabbitmq",
+    errors=LACKING_STEPS,
+)
 def rollback(run: Run) -> None:
     deploy_steps(run)
     orders = submit_waiting_orders(run, 8)
