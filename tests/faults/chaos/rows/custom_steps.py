@@ -67,7 +67,7 @@ def deploy_steps(run: Run, *workers: str) -> None:
 
 
 def remove_steps(run: Run) -> None:
-    """Restore the group's workers, which have no custom steps, for the next row."""
+    """Restart the workers without custom steps, as the group's other rows need them, and confirm the removal."""
     run.arm("none")
     assert run.command("rules", "remove", "step:erp", "step:engraving", "--yes") == 0
 
@@ -133,7 +133,7 @@ def rolling_deploy(run: Run) -> None:
 def rollback(run: Run) -> None:
     deploy_steps(run)
     orders = submit_waiting_orders(run, 8)
-    run.arm("none")
+    remove_steps(run)
     cancel_and_complete(run, cancelled=orders[:4], completed=orders[4:])
     waiting = "SELECT DISTINCT order_id FROM step_runs WHERE step IN ('custom', 'undo') AND last_error <> ''"
     await_without_failures(run, lambda: len(run.query(waiting)) == len(orders))
