@@ -32,12 +32,12 @@ class ShopSync:
         self,
         connectors: Mapping[str, ShopConnector],
         leases: LeaseManager,
-        reach_database: Callable[[], object],
+        check_database: Callable[[], object],
         heartbeat: HeartbeatPort,
         grace_s: float,
     ) -> None:
         self._leases = leases
-        self._reach_database = reach_database
+        self._check_database = check_database
         self._heartbeat = heartbeat
         self._grace_s = grace_s
         self._loop = PollingLoop()
@@ -61,7 +61,7 @@ class ShopSync:
 
     def _beat(self) -> float:
         try:
-            self._reach_database()
+            self._check_database()
             self._heartbeat.beat(reached=True)
         except StoreUnavailable as error:
             log.warning("the shop connector is waiting for the database", reason=error.reason)
@@ -93,6 +93,7 @@ class ShopSync:
             return
         limit_s = max(settings.poll_s, TICK_S) if poll else schedule.poll_at - now
         with self._leases.hold(lease_name(subscription_name(connector.name)), outside=True) as lease:
+            self._check_database()  # a copy may have replaced it since the last pass
             for entry in connector.sync(lease, poll=poll, stock=stock, limit_s=limit_s):
                 level = {"problem": log.warning, "skip": log.debug}.get(entry.action, log.info)
                 level("shop pass", shop=connector.name, **entry._asdict())

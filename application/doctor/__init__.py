@@ -24,7 +24,7 @@ Check = Callable[[], Iterable[Finding]]
 RunCheck = Callable[[str, Check], list[Finding]]
 
 REFILL_CHECK = "refill"
-PREREQUISITE_CHECKS = ("database", "migrations", "schema")
+PREREQUISITE_CHECKS = ("database", database_faults.WAITING_CHECK, "migrations", "schema")
 """If one of these fails, the remaining checks are skipped."""
 SERVICE_TIMEOUT_S = 60.0
 _FIXES = {  # the remedy if a check raises an error

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
@@ -35,6 +36,7 @@ class Customers:
         self._settings = settings
         self._storage = storage
         self._dead_letters = dead_letters
+        self._erasure_log_path = settings.erasure_log_file or settings.data_dir / ERASURE_LOG_FILE
 
     def finder(self) -> "CustomerFinder":
         """Create the lookup for customer keys."""
@@ -52,8 +54,28 @@ class Customers:
         """Open the erasure log, which is stored outside the database."""
         from orderwright.application.privacy.erasure_log import ErasureLog
 
-        path = self._settings.erasure_log_file or self._settings.data_dir / ERASURE_LOG_FILE
-        return ErasureLog(path, self._storage.key_store().masters, self._storage.store().now)
+        return ErasureLog(self._erasure_log_path, self._storage.key_store().masters, self._storage.store().now)
+
+    def require_absolute_erasure_log(self) -> None:
+        """Raise `Misconfigured` if the log depends on the working directory, unless the embedded database does too."""
+        if self._settings.database_url and not self._erasure_log_path.is_absolute():
+            raise Misconfigured(
+                f"the erasure log {self._erasure_log_path} depends on the working directory, so a restore could miss "
+                "it: set `erasure_log_file` to an absolute path, and move any existing log there"
+            )
+
+    def require_erasure_log(self) -> None:
+        """Raise `Misconfigured` if `recover` would miss the log of earlier erasures."""
+        self.require_absolute_erasure_log()
+        if self._erasure_log_path.exists():
+            return
+        # The intake destroys keys that no order uses, and does not log that.
+        if any(self._orders().of(self._storage.person_keys().erased())):
+            raise Misconfigured(
+                f"this database has erased customers, but the erasure log {self._erasure_log_path} does not exist: put "
+                "your copy there, or correct `erasure_log_file`. If every copy is lost, create an empty file, and "
+                "repeat the erasures since the backup from your own records"
+            )
 
     def eraser(self, operator: "Operator", *, processes_stopped: bool = False) -> "Eraser":
         """Create an eraser that acts on behalf of `operator`. If no process runs, it need not wait for cached keys."""

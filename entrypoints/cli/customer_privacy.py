@@ -116,6 +116,8 @@ def erase(  # noqa: PLR0913 - one parameter per option
     default_reason = "forgotten before" if again else f"retention period of {older_than} days" if older_than else ""
     operator = current_operator(cli, reason or default_reason or ("(dry run)" if dry_run else ""))
     with cli.runtime() as runtime:
+        if not dry_run:
+            runtime.customers.require_absolute_erasure_log()
         if again:
             return _erase_again(cli, runtime, operator, dry_run=dry_run, yes=yes)
         eraser = replace(runtime.customers.eraser(operator), include_unpaid=include_unpaid)

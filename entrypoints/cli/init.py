@@ -94,6 +94,7 @@ def init(
     """
     from orderwright.application.settings.loader import FILE, named_file
     from orderwright.application.settings.new_settings_file import write_settings
+    from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 
     path = (named_file(cli.config) or Path(FILE)).absolute()
     for target in (path, *(path.parent / name for name in KEYS)):
@@ -116,6 +117,8 @@ def init(
             values = _ask_until_valid(cli, values, name)
         values |= _ask_for_recommended(cli, values)
         values |= _ask_for_addresses(cli, values)
+    if values.get("database_url") and "data_dir" not in values:
+        values["erasure_log_file"] = str((_validate(values).data_dir / ERASURE_LOG_FILE).absolute())
     values = _check(values)
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")

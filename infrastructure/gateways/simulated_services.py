@@ -52,6 +52,22 @@ def can_mix_live_and_simulated(settings: Settings) -> bool:
     return len(choices) > 1 or any(providers.live_connections(settings))
 
 
+def is_for_tests(name: Service, settings: Settings) -> bool:
+    """Return whether the service is known to reach no real money, goods or customer."""
+    choice = _choice(name, settings)
+    if choice in {"", "manual", "none", "rules"} or choice.startswith(_IN_PROCESS_FAKES):
+        return True
+    if provider := providers.selected(name, settings):  # a mail server has no test mode
+        return name != "mail" and not provider.is_live(settings)
+    try:
+        if "://" not in choice:
+            return mode(name, settings) == "test"
+        reported = health(choice, headers=auth_headers(settings))
+    except OrderwrightError:
+        return False
+    return reported.simulated or reported.mode == "test"
+
+
 class SimulationGuard:
     """Classifies the `unknown` services when they are called. `refuse` raises `Misconfigured` for a harmful result."""
 

@@ -146,6 +146,11 @@ class BackgroundProcess:
         return assert_no_traceback(ProcessResult(code, "", self.log.read_text(encoding="utf-8", errors="replace")))
 
 
+def erasure_log_in(folder: Path) -> dict[str, str]:
+    """Return the variable that names the folder's default erasure log by an absolute path."""
+    return {"ORDERWRIGHT_ERASURE_LOG_FILE": str(folder / ".orderwright" / "forgotten.jsonl")}
+
+
 def assert_no_traceback(result: ProcessResult) -> ProcessResult:
     assert "Traceback" not in result.err, result.err
     return result

@@ -67,6 +67,7 @@ class WorkerLease:
         reach("before_register")
         owner = self._registry.register(self._name, self._lease)
         try:
+            self.on_acquired()  # if it fails, the worker must not use the lease
             if reclaim:
                 reclaim(owner, tuple(self._former))
         except StoreUnavailable:
@@ -76,7 +77,6 @@ class WorkerLease:
             self._current = owner
             self._renewed_at = requested_at
         self._clear_false_crashes()
-        self.on_acquired()
         return owner
 
     def is_lost(self) -> bool:

@@ -40,13 +40,15 @@ WHERE id = %(endpoint)s
 RETURNING id
 
 -- name: endpoints
-SELECT id, url, events, enabled, 'webhook:' || id, secret::text,
+-- A copy sends no webhooks. It keeps the column, because an operator can still make it the live database.
+SELECT id, url, events, enabled AND NOT EXISTS (SELECT FROM restores WHERE is_copy), 'webhook:' || id, secret::text,
     CASE WHEN previous_secret_expires_at > now() THEN previous_secret::text END
 FROM outgoing_webhook_endpoints
 ORDER BY id
 
 -- name: statuses
-SELECT w.id, w.url, w.events, w.enabled, w.breaker, w.last_error, d.pending, d.failed,
+SELECT w.id, w.url, w.events, w.enabled AND NOT EXISTS (SELECT FROM restores WHERE is_copy),
+    w.breaker, w.last_error, d.pending, d.failed,
     greatest(extract(epoch FROM now() - least(
         d.oldest, (SELECT e.recorded_at FROM events e WHERE e.position > s.position ORDER BY e.position LIMIT 1)
     )), 0)::float8

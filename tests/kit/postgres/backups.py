@@ -16,7 +16,7 @@ from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.embedded.os_account import choose_account
 from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
-from tests.kit.program import ProcessResult, Program
+from tests.kit.program import ProcessResult, Program, erasure_log_in
 
 GUIDE = Page("docs/operations/postgres.md")
 _binaries = cache(find_binaries)
@@ -42,7 +42,8 @@ def run_script(script: str, directory: Path, **environment: str) -> str:
     shim.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m orderwright "$@"\n')
     shim.chmod(0o755)
     path = os.pathsep.join([str(shim.parent), str(_binaries(major).directory), os.environ["PATH"]])
-    variables = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(directory), "NO_COLOR": "1", **environment}
+    variables = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(directory), "NO_COLOR": "1"}
+    variables |= erasure_log_in(directory) | environment
     command = ["bash", "-euc", script]
     result = subprocess.run(
         command, cwd=directory, env=variables, capture_output=True, text=True, timeout=120, check=False
@@ -60,7 +61,7 @@ def shop(directory: Path, url: str) -> Program:
     """Return a CLI whose settings name a custom projection."""
     shutil.copy(ROOT / "examples/daily_revenue.py", directory)
     (directory / "orderwright.toml").write_text('projections = ["daily_revenue:DailyRevenue"]')
-    return Program(directory, {"DATABASE_URL": url})
+    return Program(directory, {"DATABASE_URL": url, **erasure_log_in(directory)})
 
 
 def run(program: Program, command: str, **environment: str) -> ProcessResult:

@@ -7,6 +7,7 @@ import shutil
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from http.client import HTTPConnection
 from urllib.parse import urlencode, urlsplit
 
@@ -45,7 +46,9 @@ class Platform:
 
     def shell(self, script, *, typed=""):
         directory = self._directories.mktemp("process")
-        return run_script(f"{{\n{script}\n}} <<< {shlex.quote(typed)}", directory, **self.variables)
+        own_tmp = partial(re.sub, "^/tmp/|(?<= )/tmp/", f"{directory}/")
+        variables = {name: own_tmp(value) for name, value in self.variables.items()}
+        return run_script(f"{{\n{own_tmp(script)}\n}} <<< {shlex.quote(typed)}", directory, **variables)
 
     def program(self):
         return Program(self._directories.mktemp("process"), self.variables)
