@@ -70,7 +70,7 @@ class Customers:
         if self._erasure_log_path.exists():
             return
         # The intake destroys keys that no order uses, and does not log that.
-        if any(self._orders().of(self._storage.person_keys().erased())):
+        if self._orders().index.of(self._storage.person_keys().erased()):
             raise Misconfigured(
                 f"this database has erased customers, but the erasure log {self._erasure_log_path} does not exist: put "
                 "your copy there, or correct `erasure_log_file`. If every copy is lost, create an empty file, and "

@@ -47,6 +47,8 @@ class Program:
         self.folder = folder
         self._command = command
         self.environment = {**os.environ, "PYTHONPATH": SOURCE, **environment}
+        if "DATABASE_URL" in environment and not {"ORDERWRIGHT_DATA_DIR", "ORDERWRIGHT_CONFIG"} & environment.keys():
+            self.environment = erasure_log_in(folder) | self.environment
         self._started = 0
 
     def call(self, *arguments: str | bytes | Path, stdin: bytes = b"", **environment: str) -> ProcessResult:

@@ -61,7 +61,7 @@ def shop(directory: Path, url: str) -> Program:
     """Return a CLI whose settings name a custom projection."""
     shutil.copy(ROOT / "examples/daily_revenue.py", directory)
     (directory / "orderwright.toml").write_text('projections = ["daily_revenue:DailyRevenue"]')
-    return Program(directory, {"DATABASE_URL": url, **erasure_log_in(directory)})
+    return Program(directory, {"DATABASE_URL": url})
 
 
 def run(program: Program, command: str, **environment: str) -> ProcessResult:

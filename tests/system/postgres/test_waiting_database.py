@@ -21,7 +21,7 @@ from orderwright.entrypoints.cli.exit_codes import REFUSED, UNREACHABLE
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.kit.orders import order_document
 from tests.kit.postgres.backups import count_events, execute
-from tests.kit.program import ProcessResult, Program, erasure_log_in
+from tests.kit.program import ProcessResult, Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.smtp import SmtpServer, smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
@@ -41,7 +41,7 @@ class Installation:
 
     def __init__(self, folder: Path, dsn: str, server_dsn: str, gateway_url: str) -> None:
         self.dsn, self._server_dsn, self._name = dsn, server_dsn, conninfo_to_dict(dsn)["dbname"]
-        variables = {"DATABASE_URL": dsn, "ORDERWRIGHT_GATEWAY_URL": gateway_url, **erasure_log_in(folder)}
+        variables = {"DATABASE_URL": dsn, "ORDERWRIGHT_GATEWAY_URL": gateway_url}
         self.program = Program(
             folder, variables | as_variables(webhook_allowed_networks="127.0.0.1", master_key="k" * 32)
         )
