@@ -38,18 +38,12 @@ def transport_factory(
 
 
 def open_runtime(*, database_url: str | None = None, broker_url: str | None = None) -> "Runtime":
-    """Load the settings. Warn if they lead to a new embedded database, which usually means a missing variable."""
+    """Load the settings. Raises `Misconfigured` if they lead to an embedded database that does not exist."""
     from orderwright.entrypoints.bootstrap import Runtime
 
     settings = _load_settings({"database_url": database_url, "broker_url": broker_url})
-    uses_database = broker_url is None or broker_url == "pgmq://"
-    if uses_database and not settings.database_url and not (settings.data_dir / "postgres").exists():
-        log.warning(
-            "DATABASE_URL is not set, so Orderwright is creating a new, empty database in %s. No worker processes its "
-            "orders until you run `orderwright dev` on it. To use an existing installation, set DATABASE_URL or "
-            "ORDERWRIGHT_DATA_DIR.",
-            settings.data_dir.absolute(),
-        )
+    if broker_url in {None, "pgmq://"}:
+        _require_database(settings, url_advice="pass a URL to connect(), set DATABASE_URL or ORDERWRIGHT_DATA_DIR")
     return Runtime(settings)
 
 
@@ -73,9 +67,14 @@ def _postgres(settings: "Settings", actor: str) -> Callable[[], "PostgresTranspo
 
     # The program may change its working directory before it forks.
     settings = with_dev_customer_page(settings).model_copy(update={"data_dir": settings.data_dir.absolute()})
+    _require_database(settings, url_advice="pass a URL to Client.connect(), set DATABASE_URL or ORDERWRIGHT_API_URL")
+    return lambda: PostgresTransport(Runtime(settings), actor)
+
+
+def _require_database(settings: "Settings", *, url_advice: str) -> None:
+    """Refuse to create an embedded database, because no worker would see its orders."""
     if not settings.database_url and not (settings.data_dir / "postgres").exists():
         raise Misconfigured(
-            f"there is no database in {settings.data_dir}: pass a URL to Client.connect(), set DATABASE_URL or "
-            "ORDERWRIGHT_API_URL, or run `orderwright dev` to create a local database"
+            f"there is no database in {settings.data_dir.absolute()}: {url_advice}, or run `orderwright dev` to "
+            "create a local database"
         )
-    return lambda: PostgresTransport(Runtime(settings), actor)
