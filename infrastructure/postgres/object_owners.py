@@ -35,8 +35,12 @@ def transfer_statements(connection: Connection) -> list[str]:
 
 
 def find_misowned(connection: Connection) -> list[MisownedObject]:
+    return [MisownedObject(*row) for row in connection.execute(_SQL["misowned"], object_names(connection))]
+
+
+def object_names(connection: Connection) -> dict[str, list[str]]:
+    """Return the names of Orderwright's `relations` and `functions`, as arguments for a query."""
     relations = expected_names("table") + expected_names("sequence")
     if connection.execute(load("schema_check")["can_read_projections"]).fetchone() == (True,):
         relations += [name for (name,) in connection.execute(load("projection_versions")["live_tables"])]
-    arguments = {"relations": relations, "functions": expected_names("function")}
-    return [MisownedObject(*row) for row in connection.execute(_SQL["misowned"], arguments)]
+    return {"relations": relations, "functions": expected_names("function")}

@@ -91,12 +91,12 @@ def test_installation_behind_a_session_proxy_without_fsync(proxied, tmp_path):
     assert "(synchronous_commit = off)" in unsafe.err
 
 
-def test_default_privileges_are_reported_and_can_be_revoked(empty_database, tmp_path):
+def test_other_roles_with_access_are_reported_and_can_be_revoked(empty_database, tmp_path):
     role = f"api_{uuid4().hex}"
     execute(empty_database, f"CREATE ROLE {role}; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {role}")
     try:
         migrate.up(empty_database)
-        execute(empty_database, "CREATE TABLE products (); GRANT SELECT ON web_users TO PUBLIC")
+        execute(empty_database, f"CREATE TABLE products (); GRANT SELECT ON web_users TO PUBLIC, {role}")
         program = Program(tmp_path, {"DATABASE_URL": empty_database})
         assert problems(program)["table access"]["fix"].endswith(f"orderwright migrate revoke {role} public")
         assert "there is no role" in program.call("migrate", "revoke", "mistyped").err
