@@ -85,7 +85,7 @@ def live_connections(settings: Settings) -> Iterator[str]:
 
 
 def must_be_real(service: str, settings: Settings) -> bool:
-    """Return whether this service must not be simulated while any connection is live."""
+    """Return whether this service must not be simulated or in test mode while any connection is live."""
     return service in MOVES_MONEY_OR_GOODS and service not in settings.allow_simulated
 
 

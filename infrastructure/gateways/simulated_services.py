@@ -1,8 +1,11 @@
-"""Find the external services that are simulated, and those that are live.
+"""Find the external services that are simulated or in test mode, and those that are live.
 
 Invented payments and parcels must never reach real providers or shops, so a process classifies the services when it
 starts. A service that is down at that time cannot be classified. `SimulationGuard` does that before the first call to
 it, and workers mark their requests with a header that makes a simulator refuse them (see `adapter_selection.py`).
+
+A mail server on another host counts as live beside a simulator, but not beside test keys, because a rehearsal with test
+keys must check the real emails.
 """
 
 import os
@@ -10,6 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Literal
 
 from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.loopback import is_loopback_url
 from orderwright.application.ports.health_queries import SimulatedServices
 from orderwright.application.ports.providers import Service
 from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
@@ -19,8 +23,9 @@ from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import auth_headers
 from orderwright.infrastructure.gateways.health import HealthCheckForbidden, NoHealthCheck, health, mode
 
-_Kind = Literal["simulated", "live", "real", "unknown"]
+_Kind = Literal["simulated", "test", "live", "real", "unknown"]
 """A "live" service has reported that mode. `providers.live_connections` recognizes the keys of built-in providers."""
+_KIND_BY_MODE: dict[str, _Kind] = {"live": "live", "test": "test"}
 _IN_PROCESS_FAKES = f"{__package__}.inprocess"
 
 
@@ -33,11 +38,14 @@ def find_simulated_services(settings: Settings) -> SimulatedServices:
 
     reported = [f"the live {name} service" for name in of_kind("live") if name in providers.MOVES_MONEY_OR_GOODS]
     live = (*providers.live_connections(settings), *reported)
+    mail = ("a real mail server",) if _has_remote_mail_server(settings) else ()
+    invented = (*(of_kind("simulated") if live or mail else ()), *(of_kind("test") if live else ()))
     return SimulatedServices(
         simulated=of_kind("simulated"),
+        in_test_mode=of_kind("test"),
         unknown=of_kind("unknown"),
-        forbidden=tuple(name for name in of_kind("simulated") if live and providers.must_be_real(name, settings)),
-        live_connections=live,
+        forbidden=tuple(name for name in dict.fromkeys(invented) if providers.must_be_real(name, settings)),
+        live_connections=live or mail,
     )
 
 
@@ -49,7 +57,7 @@ def can_mix_live_and_simulated(settings: Settings) -> bool:
     if not any(providers.must_be_real(name, settings) and _may_be_simulated(name, own) for name, own in services):
         return False
     choices = {_choice(name, own) for name, own in services} - {"manual", "none"}
-    return len(choices) > 1 or any(providers.live_connections(settings))
+    return len(choices) > 1 or any(providers.live_connections(settings)) or _has_remote_mail_server(settings)
 
 
 def is_for_tests(name: Service, settings: Settings) -> bool:
@@ -96,7 +104,7 @@ class SimulationGuard:
         kind = _kind(service, _choice(service, own), own)
         found = find_simulated_services(self._settings)
         same_server = {name for name in ("payment", "carrier") if _choice(name, own) == _choice(service, own)}
-        suspects = {*found.simulated, *(set(found.unknown) - same_server - {service})}
+        suspects = {*found.simulated, *found.in_test_mode, *(set(found.unknown) - same_server - {service})}
         has_counterpart = found.live_connections or any(providers.must_be_real(name, own) for name in suspects)
         if kind == "unknown" and has_counterpart:
             raise Unavailable(
@@ -124,9 +132,12 @@ def _choice(name: str, settings: Settings) -> str:
 
 def _may_be_simulated(name: str, settings: Settings) -> bool:
     if provider := providers.selected(name, settings):
-        return provider.is_simulated(settings)
-    choice = _choice(name, settings)
-    return not choice or "://" in choice or choice.startswith(_IN_PROCESS_FAKES)
+        return provider.is_simulated(settings) or provider.is_test(settings)
+    return _choice(name, settings) not in {"manual", "none"}
+
+
+def _has_remote_mail_server(settings: Settings) -> bool:
+    return providers.selected("mail", settings) is not None and not is_loopback_url(settings.mail_service)
 
 
 def _classify(settings: Settings) -> Iterator[tuple[str, _Kind]]:
@@ -140,7 +151,9 @@ def _classify(settings: Settings) -> Iterator[tuple[str, _Kind]]:
 
 def _kind(name: Service, choice: str, settings: Settings) -> _Kind:
     if provider := providers.selected(name, settings):
-        return "simulated" if provider.is_simulated(settings) else "real"
+        if provider.is_simulated(settings):
+            return "simulated"
+        return "test" if provider.is_test(settings) else "real"
     if not choice:
         # Without a URL, only `dev` can run workers, and it starts a simulator for them.
         return "simulated" if os.path.exists(settings.data_dir / DEV_LOCK_FILE) else "unknown"  # noqa: PTH110 - it never raises
@@ -156,8 +169,8 @@ def _reported_kind(name: Service, choice: str, settings: Settings) -> _Kind:
     if choice.startswith(_IN_PROCESS_FAKES):
         return "simulated"
     if "://" not in choice:
-        return "live" if name in providers.MOVES_MONEY_OR_GOODS and mode(name, settings) == "live" else "real"
+        return _KIND_BY_MODE.get(mode(name, settings), "real") if name in providers.MOVES_MONEY_OR_GOODS else "real"
     reported = health(choice, headers=auth_headers(settings))
     if reported.simulated:
         return "simulated"
-    return "live" if reported.mode == "live" else "real"
+    return _KIND_BY_MODE.get(reported.mode or "", "real")

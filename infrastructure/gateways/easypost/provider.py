@@ -167,6 +167,7 @@ EASYPOST = ProviderDescription(
     recommended=_recommended,
     account=_account,
     is_live=_is_live,
+    is_test=lambda settings: settings.easypost_api_key is not None and not _is_live(settings),
     check=_check_sender_addresses,
     keeps_label_keys=True,
     buys_duty_paid_labels=lambda settings: settings.easypost_duties_paid,

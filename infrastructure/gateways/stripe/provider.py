@@ -117,6 +117,7 @@ STRIPE: ProviderDescription = ProviderDescription(
     initial_settings={"stripe_multicapture": False},
     account=_account,
     is_live=_is_live,
+    is_test=lambda settings: settings.stripe_secret_key is not None and not _is_live(settings),
     is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
     permissions=lambda gateway: gateway.check_permissions(),
     max_concurrency=16,  # the shop's checkout shares the account's rate limit, so workers must stay below it

@@ -29,6 +29,9 @@ EASYPOST = {
     "warehouse_service": "manual",
 }
 STAFF = {"carrier_service": "manual", "warehouse_service": "manual"}
+TEST_STRIPE = STRIPE | {"stripe_secret_key": "sk_test_madeup"}
+TEST_EASYPOST = EASYPOST | {"easypost_api_key": "EZTKmadeup"}
+MAIL = {"mail_service": "smtps://shop@mail.invalid"}
 IN_PROCESS = "orderwright.infrastructure.gateways.inprocess:StatelessServices"
 
 
@@ -102,6 +105,43 @@ def test_only_simulated_payment_or_shipping_with_a_live_connection_is_forbidden(
 def test_stripe_with_a_test_key_is_simulated_only_on_this_host(stripe_url, simulated):
     values = STRIPE | STAFF | {"stripe_secret_key": "sk_test_madeup", "stripe_url": stripe_url}
     assert gateway(values).simulated_services().simulated == simulated
+
+
+class CustomPayments:
+    """The factory of a custom provider in test mode."""
+
+    def __init__(self, *_arguments):
+        pass
+
+    def mode(self):
+        return "test"
+
+
+@pytest.mark.parametrize(
+    ("values", "forbidden"),
+    [
+        (TEST_STRIPE | EASYPOST, "payment"),
+        (STRIPE | TEST_EASYPOST, "carrier"),
+        (SHOP | TEST_STRIPE | STAFF, "payment"),
+        (EASYPOST | {"payment_service": f"{__name__}:CustomPayments"}, "payment"),
+        (MAIL, "payment, carrier"),
+        (MAIL | TEST_STRIPE, "carrier"),
+    ],
+)
+def test_test_modes_and_real_mail_are_refused_in_a_mix_unless_allowed(url, values, forbidden):
+    values = {"gateway_url": url, **values}
+    with pytest.raises(Misconfigured, match=f"add {forbidden} to `allow_simulated`"):
+        gateway(values).refuse_harmful_simulation()
+    gateway(values | {"allow_simulated": forbidden.replace(" ", "")}).refuse_harmful_simulation()
+
+
+@pytest.mark.parametrize(
+    "values",
+    [MAIL | TEST_STRIPE | TEST_EASYPOST, MAIL | STRIPE | EASYPOST, {"mail_service": f"smtp://{CLOSED_ADDRESS}"}],
+    ids=["rehearsal", "production", "local mail server"],
+)
+def test_a_consistent_installation_is_not_refused(url, values):
+    gateway({"gateway_url": url, **values}).refuse_harmful_simulation()
 
 
 def test_one_simulated_warehouse_is_enough_to_refuse(url):
