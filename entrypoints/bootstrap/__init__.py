@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.postgres.migration_files import migration_sql as migration_sql
     from orderwright.infrastructure.postgres.web_users import WebUsers as WebUsers
     from orderwright.infrastructure.serialization.json_schemas import export_schemas as export_schemas
-    from orderwright.infrastructure.tls_warning import is_local_host as is_local_host
+    from orderwright.infrastructure.verified_tls import is_local_host as is_local_host
 
 __all__ = ["outbox_writer", "service_protocol"]  # besides the names that are imported `as` themselves
 
@@ -30,7 +30,7 @@ _LOCATIONS = {
     "WebUsers": "infrastructure.postgres.web_users:WebUsers",
     "broker_definitions": "infrastructure.messaging.admin:broker_definitions",
     "export_schemas": "infrastructure.serialization.json_schemas:export_schemas",
-    "is_local_host": "infrastructure.tls_warning:is_local_host",
+    "is_local_host": "infrastructure.verified_tls:is_local_host",
     "migration_sql": "infrastructure.postgres.migration_files:migration_sql",
     "missing_settings": "infrastructure.gateways.missing_settings:missing_settings",
     "outbox_writer": "infrastructure.outbox.writer:",

@@ -9,7 +9,6 @@ from orderwright.infrastructure.etcd import json_encoding
 from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, KvResult, Reply, int_field, to_base64
 from orderwright.infrastructure.etcd.transport import STATUS_PATH, Refused, Transport
-from orderwright.infrastructure.tls_warning import warn_if_remote
 
 NOT_FOUND = 5
 DEADLINE_S = 5.0
@@ -102,7 +101,5 @@ class Etcd:
 
 
 def connect(config: EtcdConfig) -> Etcd:
-    """Create a client without connecting, warning about remote endpoints that do not use TLS."""
-    if not config.tls:
-        warn_if_remote("coordination_url", (endpoint.host for endpoint in config.endpoints), "use etcds:// and etcd_ca")
+    """Create a client without connecting."""
     return Etcd(config)

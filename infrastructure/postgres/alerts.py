@@ -24,7 +24,7 @@ from orderwright.infrastructure.postgres.database import (
 )
 from orderwright.infrastructure.postgres.projections.order_list import read_open_amounts
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.tls_warning import is_local_host
+from orderwright.infrastructure.verified_tls import is_local_host
 
 _SQL = load("alerts")
 _APPLICATION_NAME = "orderwright watch"

@@ -7,7 +7,7 @@ from pathlib import Path
 from orderwright.application.ports.health_queries import BackupStatus
 from orderwright.infrastructure.postgres.database import Database, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.tls_warning import is_local_host
+from orderwright.infrastructure.verified_tls import is_local_host
 
 _UNITS = Path("/etc/systemd/system")
 _BACKUPS = Path("/var/backups/postgresql")

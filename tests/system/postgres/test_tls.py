@@ -10,12 +10,10 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.application.files.secret_files import FileText
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure import tls_warning
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect
 from orderwright.infrastructure.embedded.os_account import choose_account
-from orderwright.infrastructure.postgres.database import Database, connect, validate_dsn
+from orderwright.infrastructure.postgres.database import Database, connect
 from tests.kit.faults.postgres import Cluster
-from tests.kit.logs import capture_logs
 from tests.kit.servers.certificates import Certificates
 
 DEBIAN = Path("/usr/lib/postgresql")
@@ -91,28 +89,6 @@ def _user(database: Database) -> str:
         row = connection.execute("SELECT session_user::text").fetchone()
     assert row is not None
     return str(row[0])
-
-
-@pytest.mark.parametrize(
-    ("dsn", "warns"),
-    [
-        ("postgresql://u@db.example/x", True),
-        ("host=192.0.2.1 sslmode=require", True),
-        ("host=127.0.0.1,db.example", True),
-        ("host=db.example sslmode=verify-full", False),
-        ("host=127.0.0.1", False),
-        ("host=/run/postgresql", False),
-        ("host=localhost,::1", False),
-        ("", False),
-    ],
-)
-def test_remote_connection_without_verified_tls_warns_once(dsn: str, *, warns: bool) -> None:
-    tls_warning._warn.cache_clear()
-    with capture_logs() as logs:
-        validate_dsn(dsn)
-        validate_dsn(dsn)
-    assert len(logs) == int(warns)
-    assert not logs or logs[0]["log_level"] == "warning"
 
 
 def test_server_supports_tls(cluster: Cluster) -> None:

@@ -64,14 +64,6 @@ def test_certificates_without_tls_are_rejected(tmp_path: Path) -> None:
         connect(BrokerSettings(url=ONE, ca=tmp_path))
 
 
-def test_unencrypted_remote_node_logs_one_warning(caplog: pytest.LogCaptureFixture) -> None:
-    for _ in range(3):
-        connect(BrokerSettings(url=f"amqp://lonely.example;{TWO};amqp://127.0.0.1;amqp://localhost"))
-    messages = [record.getMessage() for record in caplog.records]
-    assert sum("lonely.example" in message for message in messages) == 1
-    assert not any("localhost" in message or "127.0.0.1" in message for message in messages)
-
-
 def test_unresponsive_node_fails_over_to_the_next(rabbitmq: str, unresponsive_node: str) -> None:
     broker = connect(BrokerSettings(url=f"{unresponsive_node};{rabbitmq}", connect_timeout_s=0.3))
     for _ in range(10):
