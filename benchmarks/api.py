@@ -22,6 +22,7 @@ from benchmarks.submission import order_lines, submitted_per_s
 from orderwright import Accepted, Client
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 COPIES_PER_STATEMENT = 50  # few enough to sort in memory
 
@@ -29,7 +30,7 @@ COPIES_PER_STATEMENT = 50  # few enough to sort in memory
 @contextmanager
 def api_client(dsn: str) -> Iterator[tuple[Client, CpuMeter]]:
     """Start the API in a subprocess. Yield a client, and a CPU meter for the API and PostgreSQL."""
-    with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         token = runtime.api_tokens().create("benchmark", ["read", "submit"], actor="benchmark")
     with (
         web_process(dsn, "api", ORDERWRIGHT_API_RATE_LIMIT="1000000") as (port, pid),
@@ -51,7 +52,7 @@ def batch_submit(orders: int) -> tuple[float, float]:
 
 def preload(dsn: str, copies: int) -> None:
     """Process the template orders, then copy their events under the IDs `COPY.TEMPLATE`."""
-    with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         _stock_up(runtime.storage.store())
         process_orders(dsn, Case(name="", orders=TEMPLATE_ORDERS))
         last = runtime.storage.store().head()

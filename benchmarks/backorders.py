@@ -29,6 +29,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.postgres.projections import catch_up
 
 TIMEOUT_S = 600.0
@@ -52,7 +53,7 @@ def measure_backorders(case: Case, *, promises: bool = False) -> BackorderResult
     """Run the benchmark once on a fresh database."""
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
-        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
+        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]))
         for first in range(0, case.orders, 500):
             numbers = range(first, min(first + 500, case.orders))
             orders = [_place(50 * number, runtime.storage.store()) for number in numbers]  # all of SKU0

@@ -26,6 +26,7 @@ from statistics import median
 from benchmarks.resource_usage import cpu_seconds, peak_mb
 from benchmarks.submission import code_of, order_lines
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.servers.simulator import Simulator
 from tests.system.upgrade.releases import unpack
 
@@ -91,7 +92,7 @@ def installation(checkout: Path) -> Iterator[Installation]:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
         dsn = stack.enter_context(EmbeddedPostgres(folder / "db")).dsn
-        environment = {"PATH": os.environ["PATH"], "DATABASE_URL": dsn, **code_of(checkout)}
+        environment = {"PATH": os.environ["PATH"], **MASTER_KEY_ENV, "DATABASE_URL": dsn, **code_of(checkout)}
         run = partial(subprocess.check_output, env=environment, cwd=folder, text=True)
         run([*CLI, "migrate", "up"], stderr=subprocess.PIPE)
         token = run([*CLI, "tokens", "create", "benchmark", "--scope", "submit"], stderr=subprocess.PIPE).strip()

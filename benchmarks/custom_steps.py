@@ -22,6 +22,7 @@ from benchmarks.flow import Case, Figures, _stock_up, fresh_database, process_or
 from benchmarks.machine import describe
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 THREADS = 16
 
@@ -44,7 +45,7 @@ class Comparison:
 
 def measure_steps(dsn: str, *, orders: int, rounds: int) -> tuple[Comparison, Comparison]:
     """Return the comparisons for the instant step and for the service that is down. The database must be empty."""
-    with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         _stock_up(runtime.storage.store())
     runs: dict[str, list[Figures]] = {step: [] for step in ("", "INSTANT", "SERVICE_UP", "SERVICE_DOWN")}
     numbers = count(0, orders)

@@ -43,6 +43,7 @@ from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
 from tests.kit.event_histories import generate_history, store_events
+from tests.kit.keys import MASTER_KEY_ENV
 
 SAMPLE = 6000
 CUSTOMERS = 20_000
@@ -224,7 +225,7 @@ def fill(dsn: str, orders: int) -> int:
     projector.close()
     numbers = {"orders": orders, "events": EVENTS, "skus": SKUS, "people": CUSTOMERS, "batch": BATCH}
     with (
-        Runtime(load({"database_url": dsn}, environment={})[0]) as runtime,
+        Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime,
         psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.ClientCursor) as connection,
     ):
         runtime.web_users().add("bench", "operate", hash_password(PASSWORD))
@@ -301,7 +302,7 @@ def web_process(dsn: str, serve: str, **variables: str) -> Iterator[tuple[int, i
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         port = Path(directory, "port")
         command = [sys.executable, "-m", "orderwright", "web", f"--serve={serve}", "--port=0", f"--port-file={port}"]
-        environment = os.environ | {"DATABASE_URL": dsn, **variables}
+        environment = os.environ | {**MASTER_KEY_ENV, "DATABASE_URL": dsn, **variables}
         with subprocess.Popen(
             command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         ) as process:

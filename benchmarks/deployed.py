@@ -31,6 +31,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.demand import demand
 from tests.kit.faults.rabbitmq import pid_of
 from tests.kit.faults.signals import children_of
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.servers.hosted import hosted_server
 from tests.kit.servers.postgres import PostgresServer
@@ -167,6 +168,7 @@ class Pipeline:
         self._directory = simulator.folder
         self._environment = {
             **{name: value for name, value in os.environ.items() if not name.startswith("ORDERWRIGHT_")},
+            **MASTER_KEY_ENV,
             "DATABASE_URL": dsn,
             "ORDERWRIGHT_GATEWAY_URL": simulator.url,
             **deployment.environment,

@@ -22,6 +22,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.postgres.projections import catch_up
 from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.servers.hosted import HostedDatabase, hosted_server
@@ -54,7 +55,7 @@ def doctor_round_trips(python: Path = Path(sys.executable)) -> int:
 def run_command(database: HostedDatabase, *arguments: str, python: Path = Path(sys.executable)) -> str:
     """Run a command with the custom step through the database's proxy, and return its output."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ORDERWRIGHT_")}
-    environment |= {"DATABASE_URL": database.dsn, "ORDERWRIGHT_CUSTOM_STEPS": "shop_steps:ERP"}
+    environment |= {**MASTER_KEY_ENV, "DATABASE_URL": database.dsn, "ORDERWRIGHT_CUSTOM_STEPS": "shop_steps:ERP"}
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         Path(directory, "shop_steps.py").write_text(STEPS)
         command = [str(python.with_name("orderwright")), *arguments]

@@ -41,6 +41,7 @@ from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.servers.simulator import Simulator
 
 SKUS = 50
@@ -106,7 +107,7 @@ def fresh_database() -> Iterator[str]:
 def measure(case: Case) -> Figures:
     """Run one case on a fresh database."""
     with fresh_database() as dsn:
-        with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+        with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
             _stock_up(runtime.storage.store())
         return process_orders(dsn, case)
 
@@ -116,7 +117,7 @@ def process_orders(dsn: str, case: Case, first: int = 0) -> Figures:
     numbers = range(first, first + case.orders)
     with ExitStack() as stack:
         flags = {"database_url": dsn, "broker_url": case.broker_url}
-        runtime = stack.enter_context(Runtime(load(flags, environment={})[0]))
+        runtime = stack.enter_context(Runtime(load(flags, environment=MASTER_KEY_ENV)[0]))
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
         intake_s = _accept_all(runtime.storage.store(), numbers, encrypted=case.encrypted)
         # Workers claim due runs even without a wake-up, so postpone the runs until all workers have started.
@@ -219,7 +220,7 @@ def _worker(dsn: str, gateway: str, case: Case) -> Iterator[subprocess.Popen[str
     options = ["--gateway", gateway, "--threads", str(case.threads), "--batch", str(case.batch), "--step", case.step]
     process = subprocess.Popen(
         [sys.executable, "-m", "benchmarks.worker", *options],
-        env={**os.environ, "DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": case.broker_url},
+        env={**os.environ, **MASTER_KEY_ENV, "DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": case.broker_url},
         stdout=subprocess.PIPE,
         text=True,
     )

@@ -24,6 +24,7 @@ from orderwright.application.reports.period_reports import REPORTS
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.faults.signals import children_of
+from tests.kit.keys import MASTER_KEY_ENV
 
 Query = Callable[[], Iterable[object]]
 
@@ -50,7 +51,7 @@ def queries(runtime: Runtime) -> Mapping[str, Query]:
 def compare(small: str, large: str, rounds: int) -> Iterator[tuple[str, float, float]]:
     """Yield each query's name and its least CPU seconds on the two databases, over interleaved rounds."""
     with ExitStack() as stack:
-        runtimes = [Runtime(load({"database_url": dsn}, environment={})[0]) for dsn in (small, large)]
+        runtimes = [Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) for dsn in (small, large)]
         sides = [queries(stack.enter_context(runtime)) for runtime in runtimes]
         servers = [postmaster_of(dsn) for dsn in (small, large)]
         for name in sides[0]:

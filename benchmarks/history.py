@@ -24,6 +24,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 SKUS = 2_000
 LINES = 26
@@ -71,7 +72,7 @@ class StartupResult:
 
 def measure(orders: int, events: int) -> Iterator[StartupResult]:
     """Measure two consecutive worker starts on one database."""
-    with fresh_database() as dsn, Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with fresh_database() as dsn, Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         with psycopg.connect(dsn, autocommit=True) as connection:
             connection.execute(_DELIVERIES, {"skus": SKUS})
             _process_orders(dsn, runtime, "", ["PATTERN"])

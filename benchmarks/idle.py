@@ -34,6 +34,7 @@ import psycopg
 
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.servers import smtp
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
@@ -92,6 +93,7 @@ class Installation:
         self._connection = stack.enter_context(psycopg.connect(dsn, autocommit=True, options="-c log_statement=none"))
         self._stripe = stack.enter_context(closing(StripeAccount()))
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("ORDERWRIGHT_")}
+        self._environment |= MASTER_KEY_ENV
         self._configure(stack, dsn)
         self._pids = {"run": [self._start(stack)], "PostgreSQL": [postmaster_of(dsn)]}
         if orders:

@@ -28,6 +28,7 @@ from orderwright.domain.shipping import LabelDocument
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.keys import MASTER_KEY_ENV
 
 ZPL_BYTES = 8_000
 PNG_PIXELS = (800, 1200)  # 4 by 6 inches at 200 dpi
@@ -77,7 +78,7 @@ def print_labels(dsn: str, count: int, _file_format: str, *, count_calls: bool) 
 
 def _runtime(dsn: str) -> Runtime:
     logs.configure(pretty=False, level="error")
-    return Runtime(load({"database_url": dsn, "warehouse_service": "manual"}, environment={})[0])
+    return Runtime(load({"database_url": dsn, "warehouse_service": "manual"}, environment=MASTER_KEY_ENV)[0])
 
 
 def _label_file(file_format: str) -> LabelDocument:

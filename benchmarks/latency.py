@@ -12,6 +12,7 @@ import psycopg
 from benchmarks.flow import Case, _order_id, _place, _simulator, _stock_up, _wait_until_done, _worker, fresh_database
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 RATE = 5.0
 WARMUP_ORDERS = 10  # the first orders of a worker that has just started are not counted
@@ -26,7 +27,7 @@ def times_ms(orders: int) -> tuple[float, float]:
     """Return the p50 and p99 latency at RATE orders per second."""
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
-        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
+        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]))
         store, wake_ups = runtime.storage.store(), runtime.messaging.wake_ups()
         _stock_up(store)
         gateway = stack.enter_context(_simulator(0))

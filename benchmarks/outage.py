@@ -37,6 +37,7 @@ from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
+from tests.kit.keys import MASTER_KEY_ENV
 
 SERVICES = {
     "risk": ("risk",),
@@ -106,7 +107,7 @@ class Figures:
 def measure(case: Case, dsn: str, directory: Path) -> Figures:
     """Run one case on a migrated, empty database."""
     with ExitStack() as stack:
-        settings, _ = load({"database_url": dsn}, environment={})
+        settings, _ = load({"database_url": dsn}, environment=MASTER_KEY_ENV)
         runtime = stack.enter_context(Runtime(settings))
         _accept(runtime.storage.store(), 0)
         simulator = Simulator(directory, case.latency_ms)
@@ -301,7 +302,13 @@ class Simulator:
 def _environment(case: Case, dsn: str, url: str) -> dict[str, str]:
     excluded = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-    overrides = {"DATABASE_URL": dsn, "ORDERWRIGHT_GATEWAY_URL": url, "ORDERWRIGHT_LOG_FORMAT": "json", **case.settings}
+    overrides = {
+        **MASTER_KEY_ENV,
+        "DATABASE_URL": dsn,
+        "ORDERWRIGHT_GATEWAY_URL": url,
+        "ORDERWRIGHT_LOG_FORMAT": "json",
+        **case.settings,
+    }
     return {**inherited, **overrides}
 
 

@@ -10,6 +10,7 @@ from benchmarks.flow import SKUS, Case, _stock_up, fresh_database, process_order
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.projections import PostgresProjector
+from tests.kit.keys import MASTER_KEY_ENV
 
 TEMPLATE_ORDERS = 200  # orders that are processed normally and then copied
 NEXT_ORDER_NUMBER = 2 * TEMPLATE_ORDERS  # the first unused order number
@@ -69,7 +70,7 @@ _BACKDATE = (
 def preloaded_database(events: int) -> Iterator[str]:
     """Yield the DSN of a database with about this many events, available stock and current stock snapshots."""
     with fresh_database() as dsn:
-        with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+        with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
             _stock_up(runtime.storage.store())
         process_orders(dsn, Case(name="", orders=TEMPLATE_ORDERS))
         with psycopg.connect(dsn, autocommit=True) as connection:
@@ -83,7 +84,7 @@ def add_past_and_today(dsn: str, *, older: int, today: int) -> None:
 
     A tenth of the older orders have two entries in the audit log.
     """
-    with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         _stock_up(runtime.storage.store())
     _process_and_project(dsn, SKUS, first=0)
     copies = older // SKUS

@@ -27,6 +27,7 @@ from orderwright.application.reports.period_reports import REPORTS, Report
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.keys import MASTER_KEY_ENV
 
 ALL_DAYS = Period(date(2000, 1, 1), date(2100, 1, 1), UTC)
 MAX_RATIO = 12
@@ -61,7 +62,7 @@ def add_orders(dsn: str, count: int, report_name: str) -> None:
 
 def measure_export(dsn: str, _count: int, report_name: str, *, count_calls: bool) -> None:
     """Measure one export. An earlier export warms the process up."""
-    with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         report = REPORTS[report_name]
         assert sum(export(runtime, report)) > 1, "the report is empty"
         measure(partial(export, runtime, report), dsn=dsn, count_calls=count_calls)
@@ -74,7 +75,7 @@ def compare_sizes(report_name: str, *, orders: int, rounds: int) -> None:
         for count in (orders, 10 * orders):
             dsn = stack.enter_context(fresh_database())
             add_orders(dsn, count, report_name)
-            runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
+            runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]))
             databases.append((runtime, postmaster_of(dsn)))
         results = [
             [cpu_time(partial(export, runtime, report), server) for runtime, server in databases] for _ in range(rounds)

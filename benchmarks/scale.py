@@ -33,6 +33,7 @@ from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.messaging.wakeups import QUEUES
 from tests.kit.faults.rabbitmq import pid_of
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.servers.rabbitmq import RabbitNode, find_server_script
 from tests.kit.servers.simulator import Simulator
 
@@ -86,7 +87,7 @@ def measure(row: Row) -> Figures:
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
         _delete_queues(row.broker)
-        settings, _ = load({"database_url": dsn, "broker_url": row.broker.url}, environment={})
+        settings, _ = load({"database_url": dsn, "broker_url": row.broker.url}, environment=MASTER_KEY_ENV)
         runtime = stack.enter_context(Runtime(settings))
         _accept(runtime.storage.store(), 0)
         runtime.messaging.wake_ups()

@@ -25,6 +25,7 @@ from benchmarks.flow import SKUS, Case, _accept, _order_id, _simulator, _worker,
 from benchmarks.machine import describe
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 ROLES = ("relay", "projector", "intake", "keeper")
 MIN_ORDERS = 250
@@ -84,7 +85,7 @@ def _process_orders(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], o
     Waits for all sessions to end, so that their statistics are flushed to the server.
     """
     with ExitStack() as stack:
-        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
+        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]))
         _accept(runtime.storage.store(), orders)
         case = Case(name="", orders=orders, threads=16)
         gateway = stack.enter_context(_simulator(0))
@@ -107,7 +108,7 @@ def _process_orders(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], o
 @contextmanager
 def _role(dsn: str, name: str) -> Iterator[subprocess.Popen[bytes]]:
     """Start a role as a subprocess, with the role as its connections' `application_name`."""
-    environment = {**os.environ, "DATABASE_URL": make_conninfo(dsn, application_name=name)}
+    environment = {**os.environ, **MASTER_KEY_ENV, "DATABASE_URL": make_conninfo(dsn, application_name=name)}
     process = subprocess.Popen([sys.executable, "-m", "orderwright", name, "--log-level", "warning"], env=environment)
     try:
         yield process

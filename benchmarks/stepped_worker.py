@@ -28,6 +28,7 @@ from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.bootstrap.order_intake import intake
 from orderwright.infrastructure.postgres import migrate
 from orderwright.workers.step_worker.mailbox import WakeUp
+from tests.kit.keys import MASTER_KEY_ENV
 
 LONE_ORDERS = 10
 BATCH = 200
@@ -155,7 +156,7 @@ def main(advance_clock: Callable[[float], None]) -> None:
     migrate.up(dsn)
     flags = {"database_url": dsn, "gateway_url": gateway_url, "call_threads": 0, "lease_s": 600}
     with (
-        Runtime(load(flags, environment={})[0]) as runtime,
+        Runtime(load(flags, environment=MASTER_KEY_ENV)[0]) as runtime,
         psycopg.connect(dsn, autocommit=True) as monitor,
         patch("orderwright.infrastructure.messaging.wakeups.WakeUps.send"),
     ):

@@ -25,6 +25,7 @@ from benchmarks.flow import _accept_all, _order_id, _stock_up, _wait_until_close
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from tests.kit.keys import MASTER_KEY_ENV
 
 MAX_RATIO = 0.5
 WORKER = Path(__file__).with_name("stock_lock_worker.py")
@@ -40,7 +41,7 @@ def measure(case: flow.Case, bestseller_share: float) -> dict[str, float]:
     numbers = [index * flow.SKUS + sku for index, sku in enumerate(skus)]  # an order's number determines its SKU
     with ExitStack() as stack:
         dsn = stack.enter_context(flow.fresh_database())
-        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
+        runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]))
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
         _stock_up(runtime.storage.store())
         _accept_all(runtime.storage.store(), numbers)
@@ -74,7 +75,7 @@ def _measure_other(executable: Path) -> dict[str, float]:
 @contextmanager
 def _worker(dsn: str, case: flow.Case) -> Iterator[subprocess.Popen[str]]:
     command = [sys.executable, "-P", str(WORKER), "--threads", "0", "--batch", str(case.batch)]
-    environment = {**os.environ, "DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": case.broker_url}
+    environment = {**os.environ, **MASTER_KEY_ENV, "DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": case.broker_url}
     environment["PYTHONPATH"] = str(Path(flow.__file__).parents[1])
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as process:
         try:

@@ -20,6 +20,7 @@ import psycopg
 
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.keys import MASTER_KEY_ENV
 
 GIVEN_NAMES = 2_000
 SURNAMES = 50_000
@@ -42,7 +43,7 @@ def measure(lines: Sequence[str], checkout: Path | None = None) -> tuple[float, 
     ):
         file = Path(directory) / "orders.jsonl"
         file.write_text("".join(lines), encoding="utf-8")
-        environment = {**os.environ, "DATABASE_URL": server.dsn, **code_of(checkout)}
+        environment = {**os.environ, **MASTER_KEY_ENV, "DATABASE_URL": server.dsn, **code_of(checkout)}
         run = partial(subprocess.run, env=environment, check=True, capture_output=True)
         run([sys.executable, "-m", "orderwright", "migrate", "up"])
         meter = CpuMeter({"postgres": [postmaster_of(server.dsn)]})

@@ -24,6 +24,7 @@ from orderwright.infrastructure.gateways.easypost import carrier
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.logs import capture_logs
 from tests.kit.orders import an_order
 from tests.kit.servers import easypost
@@ -59,7 +60,7 @@ def measure(*, has_webhook: bool) -> DailyRequests:
         # Webhooks about other parcels keep arriving. The adapter caches their time by the real clock.
         end_of_run = store.now() + timedelta(days=DAYS)
         stack.enter_context(patch.object(shipments, "last_webhook_at", return_value=end_of_run, create=True))
-        configured = build_router(load(values, environment={})[0], stack, None, shipments)
+        configured = build_router(load(values, environment=MASTER_KEY_ENV)[0], stack, None, shipments)
         router = replace(
             StatelessServices().gateways(),
             payments=stripe.gateway(),
@@ -68,7 +69,7 @@ def measure(*, has_webhook: bool) -> DailyRequests:
         )
         shop = InProcessPipeline(store, DecryptingGateway(router, RecordingGateway().key_store))
         stack.callback(shop.close)
-        shop.policy = policy(load(values | {"payment_service": "stripe"}, environment={})[0])
+        shop.policy = policy(load(values | {"payment_service": "stripe"}, environment=MASTER_KEY_ENV)[0])
         shop.worker(lease=timedelta(days=2 * DAYS))
         shop.receive()
         shop.place("o1", payment_token=stripe.paid(an_order().total.amount, capture_method="automatic"))

@@ -15,6 +15,7 @@ from orderwright.application.diagnostics import logs
 from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
+from tests.kit.keys import MASTER_KEY_ENV
 
 SECRETS = ("DATABASE_URL", "ORDERWRIGHT_BROKER_URL")
 
@@ -53,7 +54,7 @@ def main() -> None:
         "call_threads": options.threads,
         "in_flight": max(1000, 4 * options.threads),
     }
-    settings, _ = load(flags, environment={name: os.environ[name] for name in SECRETS})
+    settings, _ = load(flags, environment=MASTER_KEY_ENV | {name: os.environ[name] for name in SECRETS})
     with Runtime(settings) as runtime:
         gateways = None if options.gateway else StatelessServices().gateways()
         role = processes.step_worker(runtime, gateways=gateways)

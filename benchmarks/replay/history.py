@@ -18,6 +18,7 @@ from orderwright.commands import Collection, CollectPayment
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.order_intake import intake
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.keys import MASTER_KEY_ENV
 
 SKUS = 3_000
 ORDER = {
@@ -68,7 +69,7 @@ ORDER BY e.at, n, t.position"""
 
 def process_templates() -> str:
     """Return the events of both orders as JSON. `phase` is 1 from the shipment on, and 2 from the delivery on."""
-    with fresh_database() as dsn, Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
+    with fresh_database() as dsn, Runtime(load({"database_url": dsn}, environment=MASTER_KEY_ENV)[0]) as runtime:
         _stock_up(runtime.storage.store())
         intake(runtime).accept([parse_order(json.dumps(ORDER | fields).encode()) for fields in (BY_CARD, BY_INVOICE)])
         with _worker(dsn, "", Case(name="", orders=2)):

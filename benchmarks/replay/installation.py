@@ -21,6 +21,7 @@ from benchmarks.replay.with_orderwright import CASES, HANDLED_TYPES
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.faults.signals import children_of
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.waiting import await_that
 
 SESSIONS = "SELECT FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
@@ -89,7 +90,7 @@ class Installation:
     def _environment(self) -> dict[str, str]:
         excluded = ("ORDERWRIGHT_", "PG", "POSTGRES_", "PYTHONDONTWRITEBYTECODE")  # both checkouts cache bytecode
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-        return {**inherited, "DATABASE_URL": self.dsn, "PYTHONPATH": str(self.checkout / "src")}
+        return {**inherited, **MASTER_KEY_ENV, "DATABASE_URL": self.dsn, "PYTHONPATH": str(self.checkout / "src")}
 
     def _rows_read(self) -> int:
         with psycopg.connect(self.dsn, autocommit=True) as connection:

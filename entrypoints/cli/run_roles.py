@@ -70,7 +70,7 @@ def web_roles(runtime: Runtime) -> dict[str, list[str]]:
 
 
 def warn_about_development_defaults(settings: Settings) -> None:
-    """Warn about defaults that put real orders at risk. A refusal would stop existing installations."""
+    """Warn that `run` uses a development installation, which would put real orders at risk."""
     if not (settings.master_key or settings.previous_master_key):
         get_logger().warning(
             "master_key is not set, so personal data is encrypted with a publicly known key; generate a key with "
@@ -98,6 +98,7 @@ def check_startup(settings: Settings) -> Iterator[Finding]:
         try:
             runtime.monitoring.check_metrics_host()
             if not roles.is_migrated:
+                runtime.maintenance.require_master_key()
                 processes.load_shop_code(runtime)
             with roles.building():
                 add_background_roles(roles, runtime, omitted=omitted)

@@ -5,7 +5,6 @@ contains files but no marker file, the demo refuses to use that directory.
 """
 
 import fcntl
-import hashlib
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,7 +22,6 @@ from orderwright.entrypoints import bootstrap
 EXIT_TIMEOUT_S = 20.0
 MARKER_FILE = "demo.lock"
 CUSTOMER_PAGE_FILE = "customer-page"
-DEV_DATABASE_FILE = "dev-database"
 POSTGRES_DIR = "postgres"
 GENERATED_PATHS = (
     POSTGRES_DIR,
@@ -82,21 +80,6 @@ def dev_simulator_url(directory: Path) -> str | None:
     return f"http://127.0.0.1:{port}" if is_dev_running(directory) else None
 
 
-def record_dev_database(settings: Settings) -> None:
-    """Record which database `dev` uses, so that a worker for another one never gets the simulated services."""
-    path = settings.data_dir / DEV_DATABASE_FILE
-    path.touch(mode=0o600)
-    path.write_bytes(_database_digest(settings))
-
-
-def shares_dev_database(settings: Settings) -> bool:
-    """Return whether the last `dev` in the data directory used the database of these settings."""
-    try:
-        return (settings.data_dir / DEV_DATABASE_FILE).read_bytes() == _database_digest(settings)
-    except OSError:
-        return False
-
-
 def read_dev_customer_page(directory: Path) -> tuple[int, str] | None:
     """Return the port and the link key with which `dev` last served the customer's page."""
     try:
@@ -127,11 +110,6 @@ def is_dev_running(directory: Path) -> bool:
             return not try_lock(dev_lock.fileno())
     except OSError:
         return False
-
-
-def _database_digest(settings: Settings) -> bytes:
-    url = settings.database_url.get_secret_value() if settings.database_url else ""
-    return hashlib.sha256(url.encode(errors="surrogateescape")).digest()
 
 
 def _require_demo_directory(directory: Path) -> None:

@@ -25,9 +25,12 @@ _NONCE_BYTES = 12
 
 
 class MasterKeys:
-    """The configured master keys. The first wraps; any of them, or the built-in development key, can unwrap."""
+    """The configured master keys. The first wraps; any of them, or the built-in development key, can unwrap.
 
-    def __init__(self, texts: Sequence[str]) -> None:
+    With `requires_key` and no key, both refuse. A process that never handles personal data therefore needs no key.
+    """
+
+    def __init__(self, texts: Sequence[str], *, requires_key: bool = False) -> None:
         if any(len(text) < MIN_KEY_LENGTH for text in texts):
             raise Misconfigured(f"the setting master_key must have at least {MIN_KEY_LENGTH} characters")
         keys = [
@@ -35,10 +38,22 @@ class MasterKeys:
         ]
         self._ciphers = {_fingerprint(key): AESGCM(key) for key in keys}
         self.current = next(iter(self._ciphers))
-        self.is_development = not texts
+        self.is_development = not texts or texts[0] == DEVELOPMENT_KEY
+        self._lacks_key = requires_key and not texts
+
+    def require_key(self) -> None:
+        """Raise `Misconfigured` if a key is required and none is configured."""
+        if self._lacks_key:
+            raise Misconfigured(
+                "`master_key` is not set, and only development may encrypt personal data with the public key. Unless "
+                "this installation has a key, create one with `orderwright customers master-key` and save it. Set "
+                "ORDERWRIGHT_MASTER_KEY or `master_key_file` to it. If the database has orders, then run "
+                "`orderwright customers rewrap`"
+            )
 
     def wrap(self, key: bytes, owner: str) -> bytes:
         """Encrypt a key with the current master key, using `owner` as associated data."""
+        self.require_key()
         nonce = os.urandom(_NONCE_BYTES)
         return nonce + self._ciphers[self.current].encrypt(nonce, key, owner.encode())
 
@@ -53,6 +68,7 @@ class MasterKeys:
                 " rotated that key, set ORDERWRIGHT_PREVIOUS_MASTER_KEY to it instead, and run `orderwright customers"
                 " rewrap`. To read a key from a file, append _FILE to the variable's name"
             )
+        self.require_key()
         try:
             return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())
         except InvalidTag:

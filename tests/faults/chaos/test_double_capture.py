@@ -12,6 +12,7 @@ import psycopg
 
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.deployment.processes import CommandLine, Role, Supervisor, environment_of
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.orders import BOSTON, order_document
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.servers.simulator import Simulator
@@ -25,6 +26,7 @@ SETTINGS = {
     "ORDERWRIGHT_SWEEP_S": "0.2",
     "ORDERWRIGHT_LOG_FORMAT": "json",
     **ACCEPT_DATA_LOSS_ENV,
+    **MASTER_KEY_ENV,
 }
 CRASH_ENV = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "after_call_before_commit:kill@28"}
 OTHER_STEPS = ",".join(sorted({step.value for step in Step} - {"capture"}))

@@ -19,6 +19,7 @@ from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.provider_ledgers import with_easypost_labels
 from tests.kit.faults.clocks import SKEW_ENV
 from tests.kit.fork_server import ForkServer, without_settings
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.orders import BOSTON, order_document
 from tests.kit.paths import ROOT
 from tests.kit.servers.easypost import FakeEasyPost
@@ -56,6 +57,7 @@ class Harness:
         self.settings = {
             **SETTINGS,
             **ACCEPT_DATA_LOSS_ENV,
+            **MASTER_KEY_ENV,
             "DATABASE_URL": dsn,
             "ORDERWRIGHT_BROKER_URL": broker_url,
             "ORDERWRIGHT_CONFIG": str(directory / "orderwright.toml"),

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 from textwrap import dedent
 
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.paths import ROOT
 from tests.kit.program import ProcessResult, Program
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
@@ -77,6 +78,7 @@ def run_script(
             "HOME": str(directory),
             "NO_COLOR": "1",
             **ACCEPT_DATA_LOSS_ENV,
+            **(MASTER_KEY_ENV if any("DATABASE_URL" in name for name in environment) else {}),
             **environment,
         },
         capture_output=True,

@@ -15,6 +15,7 @@ from psycopg import sql
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.embedded.os_account import choose_account
 from tests.kit.docs.page import Page
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.paths import ROOT
 from tests.kit.program import ProcessResult, Program, erasure_log_in
 
@@ -43,7 +44,7 @@ def run_script(script: str, directory: Path, **environment: str) -> str:
     shim.chmod(0o755)
     path = os.pathsep.join([str(shim.parent), str(_binaries(major).directory), os.environ["PATH"]])
     variables = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(directory), "NO_COLOR": "1"}
-    variables |= erasure_log_in(directory) | environment
+    variables |= MASTER_KEY_ENV | erasure_log_in(directory) | environment
     command = ["bash", "-euc", script]
     result = subprocess.run(
         command, cwd=directory, env=variables, capture_output=True, text=True, timeout=120, check=False

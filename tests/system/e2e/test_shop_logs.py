@@ -11,6 +11,7 @@ from tests.kit.waiting import await_that
 pytestmark = pytest.mark.process
 
 
+@pytest.mark.usefixtures("without_master_key")
 @pytest.mark.parametrize("is_development", [True, False])
 def test_a_steps_lines_appear_but_its_exceptions_message_only_in_development(
     program, simulator, tmp_path, is_development
@@ -19,7 +20,9 @@ def test_a_steps_lines_appear_but_its_exceptions_message_only_in_development(
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
         "ORDERWRIGHT_CUSTOM_STEPS": "tests.system.e2e.logging_step:step",
     }
-    if not is_development:
+    if is_development:
+        del program.environment["DATABASE_URL"]
+    else:
         program.environment["ORDERWRIGHT_MASTER_KEY"] = MASTER_KEY
     orders = tmp_path / "orders.jsonl"
     orders.write_bytes(order_line(0))

@@ -13,6 +13,7 @@ from threading import Event
 import pytest
 
 from orderwright import OrderProducer
+from tests.kit.checker.decryption import DEVELOPMENT_KEY
 from tests.kit.docs.page import Page
 from tests.kit.postgres.projections import execute
 from tests.kit.waiting import await_that
@@ -65,6 +66,7 @@ def test_write_replay_diff_switch_and_roll_back(installed: Environment, database
     PAGE.write_files(tmp_path)
     with (tmp_path / "orderwright.toml").open("a") as settings:
         settings.write(f"database_url = {json.dumps(database)}\naccept_data_loss = true\n")
+        settings.write(f'master_key = "{DEVELOPMENT_KEY}"\n')
     run("python -c 'import test_daily_revenue as test; test.test_a_refund_reduces_revenue()'")
     run("orderwright stock receive MAIN CUP-RED 3000 --delivery truck-1")
     with (

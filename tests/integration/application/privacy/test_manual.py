@@ -56,6 +56,7 @@ def roles(site):
     site.sql(f"DROP OWNED BY {', '.join(names)} CASCADE; DROP ROLE {', '.join(names)}")
 
 
+@pytest.mark.usefixtures("without_master_key")
 def test_export_and_erasure_work_with_a_rotated_master_key_and_a_keys_role(site, follow, roles, monkeypatch):
     guests = [site.order("WEB-1001"), site.order("ADA", email="ada@example.org"), site.order("EARLIER")]
     site.deliver(site.order("C", customer_id="c-77"), site.order("KEPT"), *guests)

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from orderwright.entrypoints.cli.submit import PARALLEL_MIN_BYTES
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.program import order_line
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
@@ -38,7 +39,12 @@ def visible_warnings(screen):
 def test_a_warning_of_submit_has_its_own_line(database, tmp_path, padding):
     (tmp_path / "orders.jsonl").write_bytes(order_line(1) + b"\n".ljust(1000) * (padding // 1000))
     stopped_broker = f"amqp://guest:guest@127.0.0.1:{reserve_port()}//"
-    environment = TERMINAL | ACCEPT_DATA_LOSS_ENV | {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": stopped_broker}
+    environment = (
+        TERMINAL
+        | ACCEPT_DATA_LOSS_ENV
+        | MASTER_KEY_ENV
+        | {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": stopped_broker}
+    )
     screen = answer_prompts(orderwright_command("submit", "orders.jsonl"), [], cwd=tmp_path, env=environment)
     warnings = visible_warnings(screen)
     assert warnings

@@ -36,6 +36,11 @@ MISSING = ["risk_service", "stripe_secret_key", "easypost_api_key", "warehouse_s
 MISSING += ["mail_from", "mail_password"]
 
 
+@pytest.fixture(autouse=True)
+def _no_key(without_master_key):
+    """`init` would copy the key from the environment."""
+
+
 @pytest.fixture
 def program(tmp_path):
     return Program(tmp_path, {"ORDERWRIGHT_STRIPE_SECRET_KEY": "sk_test_hunter2"})
