@@ -84,7 +84,9 @@ def subscriptions(statuses: Sequence[SubscriptionStatus]) -> Iterator[Finding]:
             fix = f"make sure that the subscriber is running; if you no longer need it, run `{delete}`"
             yield Finding.warn(check, f"the subscriber is {behind}", fix=fix)
         else:
-            yield Finding.ok(check, f"at {status.position} of {status.position + status.lag}")
+            yield Finding.ok(
+                check, f"at {status.position} of {(status.next_position or status.position + 1) + status.lag - 1}"
+            )
 
 
 def _problem(endpoint: EndpointStatus) -> tuple[str, str] | None:

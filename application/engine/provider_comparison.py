@@ -19,7 +19,7 @@ from orderwright.application.order_views import read_histories, read_views, view
 from orderwright.application.ports.provider_connections import Connection, ConnectionStore, PastCall, ProviderProbe
 from orderwright.application.ports.store import EventStore, RecordedEvent
 from orderwright.domain import fulfillment, payment
-from orderwright.domain.errors import Poison, Unavailable
+from orderwright.domain.errors import Poison, Unavailable, is_missing_lookup
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.jobs import JobRow
 from orderwright.domain.process.core.pending_calls import is_open
@@ -116,7 +116,7 @@ class ProviderComparison:
                 if self.probe.knows(service, call, may_have_expired=is_new and may_have_expired):
                     return True
             except (NotImplementedError, AttributeError) as error:
-                if isinstance(error, AttributeError) and error.name != "inquire":
+                if not is_missing_lookup(error):
                     raise
                 break  # the adapter has no lookup, so an operator must decide
         return False

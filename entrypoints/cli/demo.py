@@ -29,7 +29,7 @@ DEFAULT_DATA_DIR = Path(".orderwright/demo")
 UNSUPPORTED_FLAGS = ("database_url", "broker_url")
 
 
-@command(app, "demo", data=True)
+@command(app, "demo", data=True, waits_for_resume=True)
 def demo(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     *,

@@ -25,7 +25,7 @@ EVENT_HELP = "event type to send to the endpoint, such as parcel.shipped or the 
 SECRET_NOTICE = "Store the signing secret now. It is not shown again."  # noqa: S105 - a message
 
 
-@command(root, "webhook-sender", options=PROCESS_OPTIONS)
+@command(root, "webhook-sender", options=PROCESS_OPTIONS, waits_for_resume=True)
 def webhook_sender(
     cli: Cli,
     *,
@@ -80,7 +80,7 @@ def update(
     cli.echo(f"updated endpoint {endpoint}")
 
 
-@command(app, "test", data=True)
+@command(app, "test", data=True, waits_for_resume=True)
 def send_test(cli: Cli, endpoint: EndpointId) -> int:
     """Send a signed `webhook.test` event from this machine. Exits with 1 unless the endpoint accepts it."""
     with _manager(cli) as manager:

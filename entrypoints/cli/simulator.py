@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.simulator import Behavior
 
 
-@command(app, "simulator", options=PROCESS_OPTIONS)
+@command(app, "simulator", options=PROCESS_OPTIONS, waits_for_resume=True)
 def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     cli: Cli,
     ledger: Annotated[

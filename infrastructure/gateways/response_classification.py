@@ -9,7 +9,7 @@ from typing import NoReturn, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.concurrency.retry_after import parse_retry_after
-from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.errors import Incident, LookupNotOffered, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.outside_text import is_code, quote
 from orderwright.infrastructure.gateways.card_number_masking import CARD_NUMBER, mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
@@ -48,6 +48,8 @@ def parse_status_lookup(response: HttpResponse, expected: TypeAdapter[M]) -> M |
 
     Any other 404 raises `OutcomeUnknown`, because a 404 from a proxy must not lead to a second charge.
     """
+    if response.status in {405, 501}:
+        raise LookupNotOffered(f"status {response.status}")
     if response.status != 404:
         return parse(response, expected)
     if has_error_code(response, 404, "unknown_key"):
@@ -58,7 +60,7 @@ def parse_status_lookup(response: HttpResponse, expected: TypeAdapter[M]) -> M |
             f"with {_describe_content_type(response.headers.get('content-type'))}; the error code unknown_key counts "
             "only in uncompressed UTF-8 JSON with the header Content-Type: application/json"
         )
-    raise OutcomeUnknown(
+    raise LookupNotOffered(
         f"cannot tell whether the service executed the request: its status lookup returned 404 {cause}"
     )
 

@@ -122,7 +122,7 @@ def _projections(state: PipelineState) -> Iterator[Metric]:
     events = [(model.name, model.lag_events) for model in state.projections]
     stopped = [(model.name, model.state == "stopped") for model in state.projections]
     yield _gauge("projection_lag_seconds", "Age of the oldest unprocessed event.", "projection", seconds)
-    yield _gauge("projection_lag_events", "Distance to the newest event position.", "projection", events)
+    yield _gauge("projection_lag_events", "Positions from the first unread event on.", "projection", events)
     yield _gauge("projection_stopped", "Whether an error stopped the projection.", "projection", stopped)
 
 
@@ -134,7 +134,7 @@ def _subscriptions(state: PipelineState) -> Iterator[Metric]:
     failing = [(status.name, bool(status.error)) for status in statuses]
     yield _gauge("subscription_lag_seconds", "Age of the oldest unread event.", "subscription", seconds)
     yield _gauge("subscription_max_lag_seconds", "The lag that is still normal.", "subscription", limits)
-    yield _gauge("subscription_lag_events", "Distance to the newest event position.", "subscription", events)
+    yield _gauge("subscription_lag_events", "Positions from the first unread event on.", "subscription", events)
     yield _gauge("subscription_failing", "Whether the handler fails on an event.", "subscription", failing)
 
 

@@ -22,6 +22,7 @@ from orderwright.infrastructure.postgres.database import (
     open_session,
     transaction,
 )
+from orderwright.infrastructure.postgres.event_positions import batch_end
 from orderwright.infrastructure.postgres.projections.order_list import read_open_amounts
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.verified_tls import is_local_host
@@ -56,13 +57,15 @@ def read_daily_stats(dsn: str, since: datetime, until: datetime) -> DailyStats:
     orders: Counter[str] = Counter()
     money: defaultdict[str, Counter[str]] = defaultdict(Counter)
     with open_session(dsn, application=_APPLICATION_NAME) as connection:
-        [(first,)] = connection.execute(_SQL["position_before"], {"moment": since})
+        [(after,)] = connection.execute(_SQL["position_before"], {"moment": since})
         [(last,)] = connection.execute(_SQL["position_before"], {"moment": until})
-        for after in range(first, last, _BATCH_SIZE):
-            arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
+        while after < last:
+            up_to = batch_end(connection, after=after, up_to=last, size=_BATCH_SIZE)
+            arguments = {"after": after, "up_to": up_to}
             for metric, currency, count, amount in connection.execute(_SQL["event_totals"], arguments):
                 orders[metric] += count
                 money[metric][currency] += amount
+            after = up_to
         waiting = connection.execute(_SQL["waiting"], {"stages": list(OPEN_STAGES)}).fetchall()
         unpaid = read_open_amounts(connection, OrderFilter())
     return DailyStats(

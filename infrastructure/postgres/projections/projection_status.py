@@ -70,7 +70,7 @@ def _status(connection: Connection, names: list[str]) -> list[ProjectionStatus]:
             name=row[0],
             position=row[1],
             head=row[2],
-            lag_events=max(0, row[2] - row[1]),
+            lag_events=row[-1],
             lag_s=max(0.0, row[3] or 0.0),
             state=row[4],
             reason=row[5],

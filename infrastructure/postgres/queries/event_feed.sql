@@ -36,7 +36,7 @@ UPDATE subscriptions SET is_scheduled = %(is_scheduled)s WHERE name = %(name)s A
 DELETE FROM subscriptions WHERE name = %(name)s
 
 -- name: list
-SELECT s.name, s.position, greatest((SELECT max(e.position) FROM events e) - s.position, 0),
+SELECT s.name, s.position, coalesce((SELECT max(e.position) FROM events e) - n.position + 1, 0),
     n.recorded_at, s.error, n.position,
     greatest(extract(epoch FROM clock_timestamp() - n.recorded_at), 0)::double precision, s.is_scheduled
 FROM subscriptions s
