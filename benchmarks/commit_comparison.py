@@ -15,7 +15,7 @@ import tempfile
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from statistics import median
 from types import FrameType
@@ -50,7 +50,11 @@ def compare(
         checkouts = {"current": ROOT, "baseline": baseline}
         for side, checkout in checkouts.items():
             admin.execute(f"CREATE DATABASE {side}_template".encode())
-            _call(checkout, prepare, make_conninfo(server.dsn, dbname=f"{side}_template"), *arguments)
+            template = make_conninfo(server.dsn, dbname=f"{side}_template")
+            _call(checkout, prepare, template, *arguments)
+            # The copies must not wait for `orderwright resume`. A commit of 0.11.0 or earlier lacks the column.
+            with psycopg.connect(template, autocommit=True) as connection, suppress(psycopg.errors.UndefinedColumn):
+                connection.execute("UPDATE installation SET database_id = NULL")
         dsn = make_conninfo(server.dsn, dbname="measured")
         for number in range(rounds + 1):
             for side in sorted(checkouts, reverse=bool(number % 2)):

@@ -44,6 +44,7 @@ from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.keys import MASTER_KEY_ENV
+from tests.kit.postgres.backups import adopt_copy
 
 SAMPLE = 6000
 CUSTOMERS = 20_000
@@ -273,6 +274,7 @@ def copy_for(checkout: Path, dsn: str) -> str:
     with psycopg.connect(dsn, dbname="template1", autocommit=True) as connection:
         connection.execute(SQL("CREATE DATABASE baseline TEMPLATE {} STRATEGY file_copy").format(Identifier(name)))
     copy = make_conninfo(dsn, dbname="baseline")
+    adopt_copy(copy)
     with psycopg.connect(copy) as connection:
         last = max(int(file.name[:4]) for file in checkout.glob("migrations/*.sql"))
         connection.execute("DELETE FROM orderwright_migrations WHERE version > %s", [last])

@@ -33,6 +33,7 @@ from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector, partition
 from orderwright.workers.projector.projector import Projector
 from tests.kit.event_histories import HistoryGenerator, store_events
+from tests.kit.postgres.backups import adopt_copy
 
 DEADLINE_S = 600.0
 POLL_S = 0.01
@@ -128,7 +129,9 @@ def copy_of(server: str, template: str) -> Iterator[str]:
             sql.SQL("CREATE DATABASE {} TEMPLATE {}").format(sql.Identifier(name), sql.Identifier(template))
         )
         try:
-            yield make_conninfo(server, dbname=name)
+            dsn = make_conninfo(server, dbname=name)
+            adopt_copy(dsn)
+            yield dsn
         finally:
             connection.execute(sql.SQL("DROP DATABASE {} WITH (FORCE)").format(sql.Identifier(name)))
 

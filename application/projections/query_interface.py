@@ -151,8 +151,8 @@ class Total:
 class ProjectionStatus:
     """The progress of a projection.
 
-    `position` is the checkpoint of the slowest partition. `lag_events` counts positions, including gaps left by
-    rollbacks. `lag_s` is the age of the oldest unapplied event. During repartitioning, `wanted` is the target number
+    `position` is the checkpoint of the slowest partition. `lag_s` is the age of the oldest unapplied event, and
+    `lag_events` counts the positions from that event on, including gaps. During repartitioning, `wanted` is the target number
     of partitions and no partition advances past `barrier`.
     """
 

@@ -53,6 +53,11 @@ def run_script(script: str, directory: Path, **environment: str) -> str:
     return result.stdout
 
 
+def adopt_copy(dsn: str) -> None:
+    """Let a database that was copied from a used template run, as if it were the original."""
+    execute(dsn, "UPDATE installation SET database_id = NULL")
+
+
 def as_server_account(script: str, data: Path) -> str:
     """Wrap a script that runs PostgreSQL on a data directory, because PostgreSQL refuses to run as root."""
     return shlex.join(choose_account(data).command("bash", "-euc", script))

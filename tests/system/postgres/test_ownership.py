@@ -11,7 +11,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres import migrate, ownership
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.ownership import Ownership, UsedByAnotherDatabase
-from tests.kit.postgres.backups import execute
+from tests.kit.postgres.backups import adopt_copy, execute
 from tests.kit.waiting import await_that
 
 
@@ -135,6 +135,7 @@ def test_a_logical_copy_at_the_same_address_is_refused(postgres_server, database
     execute(postgres_server.dsn, f"ALTER DATABASE {name} RENAME TO {name}_original")
     execute(postgres_server.dsn, f"CREATE DATABASE {name} TEMPLATE {name}_original")
     execute(postgres_server.dsn, f"DROP DATABASE {name}_original")
+    adopt_copy(database)
     assert not service.join(service.claim(database))
 
 

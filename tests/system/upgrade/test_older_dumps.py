@@ -74,6 +74,7 @@ def test_a_dump_of_each_older_format_is_restored_whole(
         assert execute(target, DEAD_LETTERS) == execute(source, DEAD_LETTERS)
         assert [letter["order_id"] for letter in run(new, "dlq list --json").json()] == ["A-2"]
         assert run(new, "orders show A-0 --json").json()["outcome"] == "delivered"
+        run(new, "resume --nothing-lost")
         run(new, "stock receive MAIN CUP 1 --delivery D-2")
         with new.running("worker"), new.running("relay"):
             await_that(lambda: count_events(target, "OrderClosed") == 2, within_s=60)

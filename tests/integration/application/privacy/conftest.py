@@ -19,6 +19,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.kit.orders import BERLIN, order_document
+from tests.kit.postgres.backups import adopt_copy
 from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
 from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, drive
@@ -105,7 +106,9 @@ class Site:
 
     def backup(self):
         copy = contextmanager(self._server._database)(template=conninfo_to_dict(self.database)["dbname"])
-        return self._exit_stack.enter_context(copy)
+        dsn = self._exit_stack.enter_context(copy)
+        adopt_copy(dsn)  # these tests also cover a restore that the gate cannot see
+        return dsn
 
     def restore(self, backup):
         self.database = backup

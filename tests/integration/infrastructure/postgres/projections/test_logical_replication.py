@@ -22,6 +22,7 @@ from orderwright.testing import make_event
 from orderwright.workers.projector.replay import replay
 from tests.kit.docs.page import run
 from tests.kit.event_histories import generate_history, store_events
+from tests.kit.postgres.backups import adopt_copy
 from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.program import SOURCE, Program
 from tests.kit.waiting import await_that
@@ -92,6 +93,7 @@ def databases(server):
     names = [f"test_{uuid4().hex}" for _ in range(2)]
     for name in names:
         execute(server.dsn, f"CREATE DATABASE {name} TEMPLATE seed")
+        adopt_copy(server.dsn_for(name))
     pair = Databases(*map(server.dsn_for, names))
     yield pair
     execute(pair.subscriber, "DROP SUBSCRIPTION IF EXISTS reports")
