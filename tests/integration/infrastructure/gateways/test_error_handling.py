@@ -17,7 +17,15 @@ import httptools
 import pytest
 
 from orderwright.application.concurrency.greenlets import GreenletScheduler
-from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.errors import (
+    LookupNotOffered,
+    Misconfigured,
+    OutcomeUnknown,
+    Poison,
+    RateLimited,
+    Transient,
+    Unavailable,
+)
 from orderwright.domain.outside import (
     Answer,
     FollowPick,
@@ -307,6 +315,13 @@ def test_generic_404_does_not_mean_that_the_key_is_unknown() -> None:
         script = respond_with(http_response(body, status="404 Not Found", kind=kind))
         with scripted_server(script) as server, gateway(server.url) as payments, pytest.raises(OutcomeUnknown):
             payments.inquire(REQUEST)
+
+
+@pytest.mark.parametrize("status", ["404 Not Found", "405 Method Not Allowed", "501 Not Implemented"])
+def test_a_service_without_a_lookup_endpoint_is_recognized(status: str) -> None:
+    script = respond_with(http_response(PROBLEM, status=status))
+    with scripted_server(script) as server, gateway(server.url) as payments, pytest.raises(LookupNotOffered):
+        payments.inquire(REQUEST)
 
 
 def test_a_lookup_response_without_a_content_type_is_rejected_and_the_error_names_the_header() -> None:
