@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from orderwright.application.recovery import gate
-from orderwright.domain.errors import BreakerOpen, StoreUnavailable
+from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_time_option
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
@@ -20,7 +19,6 @@ from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, DryRun, Ye
 
 if TYPE_CHECKING:
     from orderwright.application.shops.pass_report import Entry
-    from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("shops", "Connect a WooCommerce or Shopify shop: read its orders, and report parcels and stock to it.")
 
@@ -108,7 +106,7 @@ def sync(
             if dry_run:
                 return code
             typer.confirm("The imported orders will ship. Continue?", abort=True, err=True)
-        _require_recovered(runtime)
+        shops.require_recovered(runtime)
         connector, leases = shops.connector(runtime, shop), shops.leases(runtime)
         with leases.hold(lease_name(subscription_name(shop)), wait_s=LEASE_WAIT_S, outside=True) as lease:
             store.wake_problems(shop)
@@ -117,18 +115,6 @@ def sync(
             except BreakerOpen:
                 cli.echo(f"see `orderwright breakers list` and `orderwright shops check {shop}`")
                 raise
-
-
-def _require_recovered(runtime: "Runtime") -> None:
-    """Let a waiting database write to the shop only after `recover`, with which the operator says that it is no copy.
-
-    The operator synchronizes before `resume`, so that the shop's cancellations arrive before any order ships.
-    """
-    store = runtime.storage.store()
-    if sign := store.restores.awaited():
-        restore = store.latest_restore()
-        if not (restore and restore.confirmed):
-            raise StoreUnavailable(f"the database is unavailable: {gate.describe(sign)}: {gate.REMEDY}")
 
 
 @command(app, "accept", options=WRITE_OPTIONS)
