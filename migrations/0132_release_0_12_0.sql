@@ -1,4 +1,5 @@
--- The one migration of 0.12.0. It ends all earlier releases, which would report the dropped functions as missing.
+-- The one migration of 0.12.0. It ends all earlier releases, which would ignore a restore that waits for an operator
+-- and the recorded rules, and would report the dropped functions as missing.
 -- Stored format 41 has two wordings of a hold's needs-attention item, so `migrate up` or a projector recomputes the items.
 
 -- Only releases up to 0.10.0 call these.
@@ -23,6 +24,23 @@ COMMENT ON COLUMN restores.waits_because IS 'the sign of a restore or copy, unti
 
 ALTER TABLE installation ADD COLUMN database_id text;
 COMMENT ON COLUMN installation.database_id IS 'this_database(), from the first use on';
+
+-- A confirmed copy must stay away from live services, a process that cannot start must send only one alert, and `doctor`
+-- must list the orders that a restore has lost after the outbox has pruned their rows.
+ALTER TABLE restores ADD COLUMN is_copy boolean NOT NULL DEFAULT false, ADD COLUMN alerted boolean NOT NULL DEFAULT false;
+COMMENT ON COLUMN restores.is_copy IS 'set by orderwright resume --copy; any such row makes the database a copy';
+COMMENT ON COLUMN restores.alerted IS 'whether orderwright run has emailed that the database waits';
+
+CREATE TABLE lost_orders (
+    order_id text PRIMARY KEY,
+    dismissed boolean NOT NULL DEFAULT false
+);
+COMMENT ON TABLE lost_orders IS 'orders that left the outbox after the backup, which orderwright recover did not find';
+
+-- Records the names of the shop's business rules and custom steps, so that a worker which lacks one, for example
+-- because it started in another directory, takes no order past it. The first workers of this release fill the table.
+CREATE TABLE shop_code (name text PRIMARY KEY);
+COMMENT ON TABLE shop_code IS 'the business rules and custom steps that workers must have: hold_rule, warehouse_rule or step:NAME';
 
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
@@ -153,6 +171,31 @@ BEGIN
         END IF;
     END IF;
     RETURN NULL;
+END $$;
+
+CREATE OR REPLACE FUNCTION store_label_files(
+    keys text[], owners text[], media_types text[], ciphertexts bytea[], retention_days integer
+) RETURNS void LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    cutoff timestamptz := now() - make_interval(days => retention_days);
+    expired text[] := ARRAY(
+        SELECT x.key FROM label_documents x WHERE x.stored_at < cutoff
+        ORDER BY x.stored_at LIMIT 18 + 2 * cardinality(keys) FOR UPDATE SKIP LOCKED);
+BEGIN
+    IF cardinality(expired) > 0 THEN
+        DELETE FROM label_documents d
+        WHERE d.key = ANY (expired) AND CASE split_part(d.key, ':', 2)
+            WHEN 'return' THEN (
+                SELECT r.status IN ('rejected', 'cancelled', 'settled') FROM returns_v1 r
+                WHERE r.order_id = split_part(d.key, ':', 1) AND r.number::text = split_part(d.key, ':', 3))
+            ELSE (SELECT o.outcome IS NOT NULL FROM order_summary_v1 o WHERE o.order_id = split_part(d.key, '+', 1))
+        END;
+        UPDATE label_documents d SET stored_at = cutoff + interval '1 day' WHERE d.key = ANY (expired);
+    END IF;
+
+    INSERT INTO label_documents (key, owner, media_type, ciphertext)
+    SELECT * FROM unnest(keys, owners, media_types, ciphertexts)
+    ON CONFLICT DO NOTHING;
 END $$;
 
 CREATE OR REPLACE FUNCTION this_database() RETURNS text LANGUAGE sql AS $$
