@@ -6,6 +6,7 @@
 # of the script with --resume, which waits for the lock and then continues an upgrade that was killed.
 set -eu
 is_resumed=false
+is_waiting=false
 case "$*" in
 "") takes_backup=true ;;
 --no-backup) takes_backup=false ;;
@@ -60,6 +61,15 @@ sys.exit(not startup or startup[0]["state"] == "fail")
 ' || fail "the new release would not start. It imports your own modules from /etc/orderwright/code, and" \
         "installs the packages in /etc/orderwright/code/requirements.txt."
     as_owner migrate status >/dev/null
+}
+
+database_waits() {
+    as_service doctor --json | "$release/bin/python" -I -c '
+import json, sys
+
+findings = json.loads(sys.stdin.read() or "[]")
+sys.exit(not any(finding["check"] == "restore" and finding["state"] == "fail" for finding in findings))
+'
 }
 
 back_up() {
@@ -213,10 +223,15 @@ switch_release() {
     systemctl try-restart 'pg_receivewal@*.service'
 
     echo "Starting the units that were running"
-    start_units
-    for unit in $units; do
-        await_ready "$unit"
-    done
+    start_units --no-block # so that the next check adds no downtime
+    if database_waits; then
+        is_waiting=true # the units become ready only after `orderwright resume`
+    else
+        start_units
+        for unit in $units; do
+            await_ready "$unit"
+        done
+    fi
     stage=started
 
     echo "Refilling the read models"
@@ -251,6 +266,10 @@ report_success() {
         echo "$old still accepts the database, so going back needs no restore; see docs/operations/upgrade.md#go-back."
     fi
     echo "Upgraded to $release. Next, do the remaining steps in docs/operations/release-steps.md."
+    if $is_waiting; then
+        echo "The database was restored or copied, and waits for you. After a restore, run orderwright recover and" \
+            "then orderwright resume; see docs/operations/runbook.md#the-database-waits-for-an-operator."
+    fi
 }
 
 [ -e "$ORDERWRIGHT_CONFIG" ] || fail "Orderwright is not installed; see docs/operations/one-server.md."
@@ -291,10 +310,10 @@ start_upgrade_unit
 trap leave_to_upgrade_unit HUP PIPE TERM
 switch_release
 
-if [ -n "$units" ]; then
+if [ -z "$units" ]; then
+    echo "Orderwright was not running before the upgrade, so it stays stopped."
+elif ! $is_waiting; then
     echo "Checking the installation"
     as_service doctor || fail "the upgrade to $release is complete, but doctor reports a failure. Follow its advice."
-else
-    echo "Orderwright was not running before the upgrade, so it stays stopped. After a restore, run recover first."
 fi
 report_success

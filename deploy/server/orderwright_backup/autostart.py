@@ -1,6 +1,7 @@
-"""Keep Orderwright from starting at boot after a restore, because its workers would act before `recover` has run.
+"""Keep Orderwright from starting at boot after a restore.
 
-The restore writes the drop-in itself, because the installed units can belong to an earlier release.
+This matters for a rollback to 0.11.0 or earlier, whose workers do not wait for `orderwright resume`. The restore writes the
+drop-in itself, because the installed units can belong to an earlier release.
 """
 
 import subprocess

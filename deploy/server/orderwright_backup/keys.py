@@ -1,10 +1,11 @@
-"""Check the keys that the operator has saved outside the backups."""
+"""Keep the encryption keys out of the off-site copy, and check those that the operator has saved elsewhere."""
 
 import hashlib
+import re
 import subprocess
 from pathlib import Path
 
-from orderwright_backup.cluster import SETTINGS, BackupError, query
+from orderwright_backup.cluster import SETTINGS, BackupError, query, run
 
 CHECKSUMS = "link-key-checksums"
 """The file in the off-site copy that identifies the link keys, of which the database has no record."""
@@ -12,6 +13,45 @@ MASTER_KEY = SETTINGS / "master_key"
 LINK_KEYS = SETTINGS / "customer_link_keys"
 RELEASE_PYTHON = "/opt/orderwright/current/bin/python"
 _WRAPPED_KEYS = "SELECT master, encode(wrapped, 'hex'), owner FROM person_keys WHERE wrapped IS NOT NULL"
+_KEY_FILE_PATTERNS = ("*master_key*", "*customer_link_keys*")
+RSYNC_EXCLUDES = tuple(f"--exclude={pattern}" for pattern in _KEY_FILE_PATTERNS)
+_MIN_KEY_LENGTH = 32
+_KEY_SETTING = re.compile(
+    rb"""(?P<name_quote>["']?)\b(?P<name>(?:previous_)?master_key|customer_link_keys)(?P<is_file>_file)?(?P=name_quote)
+    [ \t]*=[ \t]*(?P<quote>"{3}|'{3}|"|')(?P<value>(?:\\.|[^\\])*?)(?P=quote)""",
+    re.VERBOSE | re.DOTALL,
+)
+_KEY_VARIABLE = re.compile(rb"""ORDERWRIGHT_(?:(?:PREVIOUS_)?MASTER_KEY|CUSTOMER_LINK_KEYS)=["']?([\w+/=-]+)""")
+
+
+def copy_without_keys(settings: Path, copy: Path) -> None:
+    """Copy the settings directory, and leave out the master keys and the link keys, wherever they are written.
+
+    Key files are omitted. A settings file that contains a key names the key's standard file instead, so the copy works
+    once the operator has put the saved keys there. In any other place, such as a comment, the key is overwritten.
+    """
+    run("rsync", "--archive", *RSYNC_EXCLUDES, f"{settings}/", copy)
+    contents = {path: path.read_bytes() for path in copy.rglob("*") if path.is_file() and not path.is_symlink()}
+    settings_files = [path for path in contents if ".toml" in path.name]  # includes an editor's backups
+    key_files = {path.resolve() for pattern in _KEY_FILE_PATTERNS for path in settings.glob(pattern)}
+    values = [value for content in contents.values() for value in _KEY_VARIABLE.findall(content)]
+    for path in settings_files:
+        for setting in _KEY_SETTING.finditer(contents[path]):
+            if setting["is_file"]:
+                key_files.add((settings / setting["value"].decode(errors="replace")).resolve())
+            else:
+                values.append(setting["value"])
+    values += [path.read_bytes() for path in key_files if path.is_file()]
+    keys = {key for value in values for key in (value.strip(), *value.split()) if len(key) >= _MIN_KEY_LENGTH}
+
+    for path, original in contents.items():
+        content = _KEY_SETTING.sub(_as_file_setting, original) if path in settings_files else original
+        for key in keys:
+            content = content.replace(key, b"OMITTED")
+        if (settings / path.relative_to(copy)).resolve() in key_files:
+            path.unlink()
+        elif content != original:
+            path.write_bytes(content)
 
 
 def saved_files() -> list[Path]:
@@ -46,6 +86,11 @@ def check_master_key(socket_directory: Path) -> None:
     ).returncode:
         raise BackupError(f"{MASTER_KEY} could not decrypt the backup")
     print("The master key decrypts every customer's key.")
+
+
+def _as_file_setting(setting: re.Match[bytes]) -> bytes:
+    name = setting["name"].decode()
+    return setting[0] if setting["is_file"] else f'{name}_file = "{SETTINGS / name}"'.encode()
 
 
 def _master_key_files() -> list[Path]:

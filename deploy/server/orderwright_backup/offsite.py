@@ -74,11 +74,12 @@ def upload(destination: str) -> None:
         checksums.write_text("\n".join(keys.link_key_checksums()))
         deletable = [f"risk /{path}" for path in _obsolete_files(copy, cluster)]
         rules.write_text("\n".join([*deletable, "risk */", "protect /postgresql/**"]))
-        filters = ("--exclude=*master_key*", "--exclude=*customer_link_keys*", f"--filter=merge {rules}")
+        settings = Path(temporary, SETTINGS.name)
+        keys.copy_without_keys(SETTINGS, settings)
+        filters = (*keys.RSYNC_EXCLUDES, f"--filter=merge {rules}")
+        sources = (BACKUP_ROOT, settings, marker, checksums)
         # rsync replaces and deletes files only at the end, so an interrupted transfer leaves the previous copy usable.
-        _transfer(
-            "--delay-updates", "--delete-after", *filters, BACKUP_ROOT, SETTINGS, marker, checksums, copy.location
-        )
+        _transfer("--delay-updates", "--delete-after", *filters, *sources, copy.location)
     print(f"The off-site copy in {copy.location} is up to date.")
 
 

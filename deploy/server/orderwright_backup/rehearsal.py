@@ -12,7 +12,7 @@ from orderwright_backup import keys
 from orderwright_backup.archive import Archive
 from orderwright_backup.cluster import BACKUP_ROOT, BackupError, Cluster
 from orderwright_backup.offsite import find_copy
-from orderwright_backup.restore import require_end_of_archive, scratch_directory, trial_cluster
+from orderwright_backup.restore import NEXT_STEPS, require_end_of_archive, scratch_directory, trial_cluster
 
 _CLONE_NEWNET = 0x40000000
 
@@ -41,6 +41,7 @@ def rehearse(destination: str, cluster: Cluster, name: str | None) -> None:
             require_end_of_archive(archive, position, advice="Take a new base backup on the live server.")
             keys.check_master_key(scratch)
     print("The rehearsal succeeded, and its download and database are deleted.")
+    print(f"After a real restore, the database waits until you run {NEXT_STEPS}.")
 
 
 def _disconnect_network() -> None:

@@ -1,7 +1,7 @@
 """Restore the backup into a scratch cluster, and then either check and delete it or replace the database with it.
 
 The scratch cluster accepts only the user `postgres`, on a private socket. The current database is moved only after the
-recovery has succeeded.
+recovery has succeeded, and after its installations have been marked as restored.
 """
 
 import shutil
@@ -27,6 +27,20 @@ SPARE_BYTES = 2 * 1024**3
 """The space that a trial needs besides the backup, for the replayed WAL and for the running database."""
 UNFINISHED_RECORD_BYTES = 64 * 1024
 """A complete recovery can end this far before the last segment, if that holds only a part of one record."""
+NEXT_STEPS = '`orderwright recover` and then `orderwright resume`, as in "After a restore" in the backup guide'
+_DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2"  # -2: partly dropped
+_MARK_AS_RESTORED = """
+DO $$
+DECLARE
+    installation regclass;
+BEGIN
+    FOR installation IN
+        SELECT c.oid FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+        WHERE c.relname = 'installation' AND c.relkind = 'r' AND a.attname = 'events_oid'
+    LOOP
+        EXECUTE format('UPDATE %s SET events_oid = 0 WHERE single_row', installation);
+    END LOOP;
+END $$"""
 
 
 def restore(cluster: Cluster, *, target: datetime | None, allow_gap: bool) -> None:
@@ -53,7 +67,7 @@ def restore(cluster: Cluster, *, target: datetime | None, allow_gap: bool) -> No
         disable_until_started()
         _replace_database(cluster, scratch)
 
-    print('The database is restored. Before you start Orderwright, follow "After a restore" in the backup guide.')
+    print(f"The database is restored. Before you start Orderwright, run {NEXT_STEPS}.")
     print("Resuming the stream and taking a new base backup.")
     cluster.backup_stamp.unlink(missing_ok=True)
     units = [f"pg_receivewal@{cluster}", f"pg_basebackup@{cluster}.timer", f"orderwright-trial-restore@{cluster}.timer"]
@@ -154,10 +168,23 @@ def _recover(
             time.sleep(0.2)
         last_commit = query(connection, "SELECT pg_last_xact_replay_timestamp()")
         print(f"The recovered data ends at {last_commit or backup.finished_at}.")
+        _mark_as_restored(connection)
         yield parse_position(query(connection, "SELECT pg_last_wal_replay_lsn()"))
     finally:
         server.send_signal(signal.SIGINT)
         server.wait()
+
+
+def _mark_as_restored(connection: str) -> None:
+    """Make every installation wait for `orderwright resume`, because a recent backup otherwise resembles a failover.
+
+    The mark is an object ID that no table has, which `sign_of_restore` treats like a loaded dump. It needs no recent
+    schema, and it outlasts an upgrade. A release that has no `resume` clears it when it records the restore, so a server
+    that has been rolled back and used does not wait at its next upgrade.
+    """
+    for name in query(connection, _DATABASES).splitlines():
+        quoted = name.replace("\\", "\\\\").replace("'", "\\'")
+        query(f"{connection} dbname='{quoted}'", _MARK_AS_RESTORED)
 
 
 def _recovery_settings(archive: Archive, scratch: Path, target: datetime | None) -> dict[str, object]:

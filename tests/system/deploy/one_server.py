@@ -166,7 +166,20 @@ def restore(sandbox: Sandbox, version: str, options: str = "") -> None:
     [command] = BACKUP_GUIDE.shell_blocks_under("Single-server restore")
     sandbox.run_script(for_version(f"{command.strip()} {options}", version).replace(BACKUP_HOST, "/srv/"))
     run_section(sandbox, "Single-server backup", version, BACKUP_GUIDE)
-    sandbox.run_script(BACKUP_GUIDE.shell_blocks_under("After a restore")[0].replace("orderwright", ORDERWRIGHT))
+    recover_and_resume(sandbox)
+
+
+def recover_and_resume(sandbox: Sandbox) -> None:
+    """Run the commands of "After a restore", and check that the database waits until the last one."""
+    for block in BACKUP_GUIDE.shell_blocks_under("After a restore"):
+        assert is_waiting(sandbox)
+        sandbox.run_script(block.replace("orderwright", ORDERWRIGHT))
+    assert not is_waiting(sandbox)
+
+
+def is_waiting(sandbox: Sandbox) -> bool:
+    findings = json.loads(sandbox.run_script(f"{ORDERWRIGHT} doctor --json || true"))
+    return any((finding["check"], finding["state"]) == ("restore", "fail") for finding in findings)
 
 
 def written_directories(sandbox: Sandbox) -> set[str]:

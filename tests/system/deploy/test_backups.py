@@ -105,6 +105,19 @@ def test_a_restore_disables_orderwright_until_the_operator_starts_it(server):
     assert "orderwright.service" not in server.shell(enabled)
 
 
+def test_a_restore_marks_the_installations_in_every_database_and_schema(server):
+    table = "installation (single_row, events_oid) AS VALUES (true, 7::oid)"
+    connect = """\\connect "dbname='shop\\'s = staging'"\n"""
+    server.sql(f"""
+        CREATE TABLE {table}; CREATE DATABASE "shop's = staging";
+        {connect}
+        CREATE SCHEMA "Own"; CREATE TABLE "Own".{table}; CREATE TABLE installation AS SELECT 'unrelated'
+    """)
+    server.restore()
+    assert server.sql("SELECT events_oid FROM installation") == "0"
+    assert server.sql(f'{connect}SELECT events_oid, i.* FROM "Own".installation, installation i') == "0|unrelated"
+
+
 def test_orders_after_a_point_in_time_restore_survive_the_next_restore(server):
     time = server.add_order(1)
     server.add_order(2)

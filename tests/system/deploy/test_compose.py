@@ -194,6 +194,8 @@ def test_logins_have_least_privilege_and_support_password_rotation(
     names = {kind: f"ow_{kind}_{secrets.token_hex(4)}" for kind in script.ROLES}
     monkeypatch.setattr(script, "SECRETS_DIR", tmp_path)
     write_url(tmp_path / "owner", database)
+    with psycopg.connect(database) as connection:  # the script also runs while a restored database waits
+        connection.execute("UPDATE installation SET events_oid = 0")
     try:
         for password in ("first", "second"):
             urls = {kind: make_conninfo(database, user=name, password=password) for kind, name in names.items()}

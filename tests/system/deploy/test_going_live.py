@@ -173,6 +173,7 @@ def rehearse(sandbox, version):
     assert shell("rm /usr/local/bin/psql; cat /tmp/interfaces") == ""
     assert "The link keys match" in output
     assert "The master key decrypts" in output
+    assert "orderwright resume" in output
     for name, problem in (("customer_link_keys", "lacks a key"), ("master_key", "could not decrypt")):
         assert problem in shell(f"echo {'x' * 40} >/etc/orderwright/{name}; {command} 2>&1", code=1)
         shell(f"cp /root/{name} /etc/orderwright")

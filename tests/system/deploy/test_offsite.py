@@ -7,6 +7,7 @@ import os
 import shutil
 import struct
 import tarfile
+import tomllib
 from datetime import UTC, datetime
 
 import pytest
@@ -17,6 +18,7 @@ pytestmark = pytest.mark.skipif(not shutil.which("rsync"), reason="rsync is not 
 
 DEBIAN_12 = "%a %b %d %H:%M:%S %Y"
 DEBIAN_13 = "%Y-%m-%dT%H%M%SZ"
+KEY = "0123456789abcdef" * 3
 
 
 class Server:
@@ -161,3 +163,39 @@ def test_a_link_key_leaves_the_copy_once_its_file_has_the_standard_name(server):
     key.rename(key.with_name("customer_link_keys"))
     server.upload()
     assert b"secret" not in contents(server.remote).values()
+
+
+@pytest.mark.parametrize("name", ["master_key", "previous_master_key", "customer_link_keys"])
+@pytest.mark.parametrize("line", ['{name} = "{key}"', "'{name}'='{key}' # {key}", '{name} = """\n{key}\n"""'])
+def test_a_key_in_the_settings_file_is_replaced_by_its_standard_file(server, name, line):
+    settings = line.format(name=name, key=KEY) + '\ntime_zone = "UTC"\n'
+    (server.remote / "orderwright").mkdir(parents=True)
+    for directory in (server.settings, server.remote / "orderwright"):  # an earlier release has uploaded the key
+        (directory / "orderwright.toml").write_text(settings)
+    server.back_up(1)
+    assert files_with_key(server.remote) == []
+    copied = tomllib.loads((server.remote / "orderwright/orderwright.toml").read_text())
+    assert copied == {f"{name}_file": f"/etc/orderwright/{name}", "time_zone": "UTC"}
+    assert (server.settings / "orderwright.toml").read_text() == settings
+
+
+@pytest.mark.parametrize(
+    ("files", "copied"),
+    [
+        ({"orderwright.toml": 'master_key_file = "secret"', "secret": f"{KEY}\n"}, {"orderwright.toml"}),
+        ({"master_key": f"{KEY}\n", "notes": f"The key is {KEY}."}, {"notes"}),
+        ({"orderwright.toml.bak": f'# master_key = "{KEY}"'}, {"orderwright.toml.bak"}),
+        ({"environment": f"ORDERWRIGHT_MASTER_KEY={KEY}\n"}, {"environment"}),
+    ],
+    ids=["key file with another name", "note", "former settings", "environment file"],
+)
+def test_no_other_file_takes_the_master_key_to_the_copy(server, files, copied):
+    for name, text in files.items():
+        (server.settings / name).write_text(text)
+    server.back_up(1)
+    assert files_with_key(server.remote) == []
+    assert {path.name for path in (server.remote / "orderwright").iterdir()} == copied
+
+
+def files_with_key(directory):
+    return [path for path, content in contents(directory).items() if KEY.encode() in content]

@@ -26,12 +26,14 @@ from tests.system.deploy.one_server import (
     ORDERWRIGHT,
     RELEASE,
     await_closed_orders,
+    is_waiting,
     prepare,
+    recover_and_resume,
     submit,
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import RELEASE_0_5_0, ROLLING_MIGRATION
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, RELEASE_0_5_0, ROLLING_MIGRATION
 
 pytestmark = [
     pytest.mark.process,
@@ -120,6 +122,41 @@ def test_a_stopped_server_stays_stopped_and_rolls_back_to_the_recorded_time(serv
     shell(f"orderwright-backup restore $(ls /var/backups/postgresql) {time}")
     shell(f"ln -sfn {release} /opt/orderwright/current && {ORDERWRIGHT} migrate check")
     assert current_release(server) == OLD
+
+
+@pytest.mark.night
+def test_a_restored_backup_of_the_previous_release_waits_after_its_upgrade(tmp_path):
+    """The backup is so recent that only the restore script can tell it from a failover."""
+    with installed_release(PREVIOUS_RELEASE, tmp_path) as server:
+        repair_step(server)
+        submit(server, range(1))
+        server.run_script(f"{DEPLOY}/release.sh")  # installs this checkout's restore script
+        back_up_and_restore(server)
+        assert "orderwright resume" in upgrade(server)
+        assert is_waiting(server)
+
+        server.run_script("systemctl start orderwright.service")
+        assert "orderwright resume" in upgrade(server), "the script does not wait for units that cannot become ready"
+        assert "OrderClosed" not in Operator(server).psql("SELECT type FROM events")
+        recover_and_resume(server)
+        server.run_script("systemctl restart orderwright.service")
+        await_closed_orders(server, 1)
+
+
+@pytest.mark.night
+def test_a_server_that_was_restored_and_used_with_the_previous_release_does_not_wait_after_its_upgrade(tmp_path):
+    with installed_release(PREVIOUS_RELEASE, tmp_path) as server:
+        repair_step(server)
+        server.run_script(f"{DEPLOY}/release.sh")
+        back_up_and_restore(server)
+        server.run_script(f"{ORDERWRIGHT} recover --yes; systemctl start orderwright.service")
+        assert "orderwright resume" not in upgrade(server)
+        assert_orders_ship(server, RELEASE)
+
+
+def back_up_and_restore(server):
+    cluster = server.run_script("pg_lsclusters --no-header | awk '{ print $1 \"-\" $2 }'").strip()
+    server.run_script(f"systemctl start pg_basebackup@{cluster}; orderwright-backup restore {cluster}")
 
 
 @pytest.mark.night

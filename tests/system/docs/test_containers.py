@@ -54,6 +54,13 @@ def test_the_default_images_keep_the_versions_of_existing_volumes() -> None:
     assert "BASE=debian:12-slim" in (ROOT / "deploy/compose/etcd/Dockerfile").read_text(encoding="utf-8")
 
 
+def test_no_backup_command_copies_the_keys() -> None:
+    """`make containers` also searches a real backup for the master key."""
+    targets = set(re.findall(r'> "\$\{?(BACKUP|KEYS)(?::\?\})?/([\w.]+)"', PAGE))
+    assert {name for directory, name in targets if directory == "BACKUP"} == {"orderwright.dump", "forgotten.jsonl"}
+    assert {name for directory, name in targets if directory == "KEYS"} == {"settings.tar", "master_key"}
+
+
 def test_documented_paths_exist() -> None:
     paths = re.findall(r"`((?:deploy|tools|tests|requirements)/[\w./-]+)`", PAGE)
     assert paths

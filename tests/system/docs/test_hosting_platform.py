@@ -209,6 +209,12 @@ def test_the_saved_note_repeats_the_erasures_of_several_shells(platform, hosted_
         restore = backups.GUIDE.shell_blocks_under("Restore a dump")[0]
         backups.run_script(restore, tmp_path, DATABASE_URL=restored.direct_dsn)
         platform.variables["DATABASE_URL"] = restored.dsn
+        platform.shell(PROCFILE["release"])
         assert erased_orders() == [False, False]
         platform.shell(RECOVER, typed=note)
         assert erased_orders() == [True, True]
+        assert execute(restored.admin_dsn, "SELECT awaited_confirmation() IS NOT NULL") == [(True,)]
+        platform.shell(PAGE.span("orderwright resume"))
+        with platform.web():
+            assert platform.program().call("submit", "-", stdin=order_line(2)).code == 0
+            await_closed(restored, 3)

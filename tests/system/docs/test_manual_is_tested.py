@@ -65,7 +65,7 @@ TESTED = {
     "docs/how-to/warehouse.md": (4, "system/docs/test_back_office.py", "system/docs/test_development_server.py"),
     "docs/how-to/ways-to-pay.md": (2, "system/docs/test_back_office.py"),
     "docs/operations/backup.md": (
-        5,
+        6,
         "system/postgres/test_backup.py",
         "system/deploy/test_backups.py",
         "system/deploy/test_one_server.py",
@@ -86,7 +86,7 @@ TESTED = {
         "system/docs/test_etcd.py",
     ),
     "docs/operations/containers.md": (
-        14,
+        16,
         "system/docs/test_containers.py",
         "system/deploy/test_kubernetes_installation.py",
         "system/deploy/test_compose_shop.py",

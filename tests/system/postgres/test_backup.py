@@ -101,8 +101,8 @@ def check_restored(shop: Deployment, restored: Cluster, directory: Path) -> None
         "ORDERWRIGHT_GATEWAY_URL": shop.gateway_url,
         "ORDERWRIGHT_MASTER_KEY": MASTER_KEY,
     }
-    compare = Page("docs/operations/backup.md").shell_blocks_under("After a restore")[0]
-    run_script(compare, directory, **environment)
+    for commands in Page("docs/operations/backup.md").shell_blocks_under("After a restore"):
+        run_script(commands, directory, **environment)
     send_wakeups_for_unknown_orders(restored.dsn)
     for role in shop.roles:
         role.start()
