@@ -32,13 +32,19 @@ _DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimi
 _MARK_AS_RESTORED = """
 DO $$
 DECLARE
-    installation regclass;
+    schema regnamespace;
 BEGIN
-    FOR installation IN
-        SELECT c.oid FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+    FOR schema IN
+        SELECT c.relnamespace FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
         WHERE c.relname = 'installation' AND c.relkind = 'r' AND a.attname = 'events_oid'
     LOOP
-        EXECUTE format('UPDATE %s SET events_oid = 0 WHERE single_row', installation);
+        EXECUTE format('UPDATE %s.installation SET events_oid = 0 WHERE single_row', schema);
+        IF to_regproc(schema || '.notice_history') IS NOT NULL AND to_regproc(schema || '.awaited_confirmation') IS NULL
+        THEN
+            EXECUTE format('SELECT %s.notice_history()', schema);
+            EXECUTE format('COMMENT ON TABLE %s.installation IS %L', schema,
+                'restored at epoch ' || pg_sequence_last_value((schema || '.epochs')::regclass));
+        END IF;
     END LOOP;
 END $$"""
 
@@ -178,9 +184,10 @@ def _recover(
 def _mark_as_restored(connection: str) -> None:
     """Make every installation wait for `orderwright resume`, because a recent backup otherwise resembles a failover.
 
-    The mark is an object ID that no table has, which `sign_of_restore` treats like a loaded dump. It needs no recent
-    schema, and it outlasts an upgrade. A release that has no `resume` clears it when it records the restore, so a server
-    that has been rolled back and used does not wait at its next upgrade.
+    The mark is an object ID that no table has, which `sign_of_restore` treats like a loaded dump. In 0.11.0 and
+    earlier, even `doctor` clears the mark. For those releases, a comment keeps the last fencing token, which every
+    starting process advances. The migration to 0.12.0 sets the mark again only if that token is still the last one, so
+    a server that was rolled back and then used does not wait.
     """
     for name in query(connection, _DATABASES).splitlines():
         quoted = name.replace("\\", "\\\\").replace("'", "\\'")

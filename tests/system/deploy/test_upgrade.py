@@ -132,6 +132,7 @@ def test_a_restored_backup_of_the_previous_release_waits_after_its_upgrade(tmp_p
         submit(server, range(1))
         server.run_script(f"{DEPLOY}/release.sh")  # installs this checkout's restore script
         back_up_and_restore(server)
+        server.run_script(f"{ORDERWRIGHT} doctor || true; {ORDERWRIGHT} stock receive MAIN TEA 1 --delivery D-2")
         assert "orderwright resume" in upgrade(server)
         assert is_waiting(server)
 

@@ -12,7 +12,7 @@ from tests.kit.program import Program, order_line
 from tests.kit.servers.postgres import PostgresServer
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, STORED_FORMATS, checkout_release
 
 pytestmark = pytest.mark.process
 
@@ -102,3 +102,19 @@ def test_a_table_that_an_uncorrected_restore_lost_is_reported_and_can_be_copied_
         migrate.up(spare)
         run_script(RUNBOOK.shell_blocks_under("Repair an incomplete schema")[0], tmp_path, **urls)
         assert len(run(program, "dlq list --json").json()) == 1
+
+
+def test_a_dump_of_the_previous_release_waits_although_doctor_ran_before_the_migration(
+    postgres_server: PostgresServer, empty_database: str, simulator: Simulator, tmp_path: Path
+) -> None:
+    old = checkout_release(PREVIOUS_RELEASE, tmp_path / "old", {})
+    with postgres_server.empty_database() as source:
+        migrate.up(source, folder=old.source / "migrations")
+        run_script(
+            'pg_dump "$SOURCE" | psql --quiet "$DATABASE_URL"', tmp_path, SOURCE=source, DATABASE_URL=empty_database
+        )
+    new = Program(tmp_path, {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url})
+    states = {finding["check"]: finding["state"] for finding in new.call("doctor", "--json").json()}
+    assert (states["startup"], states["migrations"]) == ("ok", "fail")
+    run(new, "migrate up")
+    assert execute(empty_database, "SELECT awaited_confirmation() IS NOT NULL") == [(True,)]
