@@ -42,6 +42,12 @@ COMMENT ON TABLE lost_orders IS 'orders that left the outbox after the backup, w
 CREATE TABLE shop_code (name text PRIMARY KEY);
 COMMENT ON TABLE shop_code IS 'the business rules and custom steps that workers must have: hold_rule, warehouse_rule or step:NAME';
 
+-- A database that `orderwright-backup` restored under an earlier release waits for an operator, unless a process has run
+-- since. That release cannot store that it waits, so the script has noted the last fencing token in the table's comment.
+UPDATE installation SET events_oid = 0
+WHERE obj_description('installation'::regclass, 'pg_class') = 'restored at epoch ' || pg_sequence_last_value('epochs');
+COMMENT ON TABLE installation IS NULL;
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
 
