@@ -184,3 +184,18 @@ def test_a_process_without_the_warehouse_rule_moves_no_parcel(team):
     team.stop(worker)
     team.shop.run("rules remove warehouse_rule --yes")
     team.shop.run(move)
+
+
+@pytest.mark.parametrize("name", ["step:approval", "warehouse_rule"])
+def test_recover_refuses_to_run_without_a_rule_or_step_that_it_would_skip(team, name):
+    team.stop(team.start(CHANGES[name][0]))
+    refused = CliRunner().invoke(app, ["recover", "--yes"])
+    assert f"rules remove {name}" in refused.stderr
+    assert team.query("SELECT at FROM restores") == []
+
+
+def test_dev_keeps_the_record_of_a_database_that_it_does_not_own(team):
+    team.stop(team.start(HOLD))
+    with Runtime(load()[0]) as runtime:
+        runtime.maintenance.remove_unused_shop_code()
+    assert team.query("SELECT name FROM shop_code") == [("hold_rule",)]
