@@ -21,7 +21,7 @@ _KEY_SETTING = re.compile(
     [ \t]*=[ \t]*(?P<quote>"{3}|'{3}|"|')(?P<value>(?:\\.|[^\\])*?)(?P=quote)""",
     re.VERBOSE | re.DOTALL,
 )
-_KEY_VARIABLE = re.compile(rb"""ORDERWRIGHT_(?:(?:PREVIOUS_)?MASTER_KEY|CUSTOMER_LINK_KEYS)=["']?([\w+/=-]+)""")
+_KEY_VARIABLE = re.compile(rb"""ORDERWRIGHT_(?:(?:PREVIOUS_)?MASTER_KEY|CUSTOMER_LINK_KEYS)=["']?([^"'\n$][^"'\n]*)""")
 
 
 def copy_without_keys(settings: Path, copy: Path) -> None:

@@ -186,8 +186,9 @@ def test_a_key_in_the_settings_file_is_replaced_by_its_standard_file(server, nam
         ({"master_key": f"{KEY}\n", "notes": f"The key is {KEY}."}, {"notes"}),
         ({"orderwright.toml.bak": f'# master_key = "{KEY}"'}, {"orderwright.toml.bak"}),
         ({"environment": f"ORDERWRIGHT_MASTER_KEY={KEY}\n"}, {"environment"}),
+        ({"environment": f'ORDERWRIGHT_CUSTOMER_LINK_KEYS="new.{"x" * 32} {KEY}"\n'}, {"environment"}),
     ],
-    ids=["key file with another name", "note", "former settings", "environment file"],
+    ids=["key file with another name", "note", "former settings", "environment file", "list of keys"],
 )
 def test_no_other_file_takes_the_master_key_to_the_copy(server, files, copied):
     for name, text in files.items():
