@@ -237,7 +237,9 @@ def _checked_source(cli: Cli, source: FileIO, encoding: str | None, stack: ExitS
     except UnreadableTextError as error:
         problem = str(error)
     except OSError as error:
-        problem = f"{error.strerror}; piped input needs room for a copy in the directory that TMPDIR names"
+        problem = str(error.strerror)
+        if _size(source) is None:
+            problem += "; piped input needs room for a copy in the directory that TMPDIR names"
     cli.echo(f"nothing was submitted: {problem}")
     raise typer.Exit(FAILED)
 
