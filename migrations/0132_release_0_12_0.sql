@@ -1,6 +1,6 @@
 -- The one migration of 0.12.0. It ends all earlier releases, which would ignore a restore that waits for an operator
 -- and the recorded rules, and would report the dropped functions as missing.
--- Stored format 41 has two wordings of a hold's needs-attention item, so `migrate up` or a projector recomputes the items.
+-- Stored format 41 has two wordings of a hold's needs-attention item, so `migrate up` recomputes the items.
 
 -- Only releases up to 0.10.0 call these.
 DROP FUNCTION append_units, change_work, claim_runs;

@@ -1,11 +1,11 @@
 """Reports which read models are incomplete because a migration has reset them.
 
 The migration records the newest event position in `checkpoints.refill_to`. The read model is complete again when all
-its partitions have reached that position.
+its partitions have reached that position. Only a replay brings them there: until its switch, the tables keep their rows.
 """
 
 from orderwright.application.ports.projector import RefillPending
-from orderwright.infrastructure.postgres.database import Connection, ConnectionSource, borrow_or_open
+from orderwright.infrastructure.postgres.database import ConnectionSource, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("refill")
@@ -14,10 +14,6 @@ _SQL = load("refill")
 def incomplete_models(source: ConnectionSource) -> list[str]:
     with borrow_or_open(source, application="orderwright status") as connection:
         return [name for (name,) in connection.execute(_SQL["incomplete"])]
-
-
-def is_replaying(connection: Connection, name: str) -> bool:
-    return connection.execute(_SQL["is_replaying"], {"name": name}).fetchone() == (True,)
 
 
 class RefillGuard:

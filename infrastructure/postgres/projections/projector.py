@@ -27,7 +27,6 @@ from orderwright.infrastructure.postgres.projections.checkpoints import Checkpoi
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter, page_readers
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.refill import is_replaying
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres_failover import is_stale_primary
 
@@ -248,9 +247,8 @@ class _CatchUp:
 
     def run(self, locked: list[Checkpoint], mark: int) -> Mapping[str, int]:
         """Advance the locked checkpoints, and return the new position of each."""
-        is_incomplete = any(checkpoint.position < checkpoint.refill_to for checkpoint in locked)
-        if is_incomplete and is_replaying(self.connection, self.model.name):
-            return {}  # the replay is already applying these events
+        if any(checkpoint.position < checkpoint.refill_to for checkpoint in locked):
+            return {}  # `migrate up` refills the tables in one switch, so that no report sees a part of the rows
         reached = {checkpoint.name: checkpoint.position for checkpoint in locked}
         runnable = [
             checkpoint

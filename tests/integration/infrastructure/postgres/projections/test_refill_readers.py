@@ -77,9 +77,7 @@ def test_old_events_cannot_be_encrypted(database):
         pass
 
 
-def test_a_refill_completes_what_a_projector_has_started_in_one_pass(runtime, database):
-    with closing(PostgresProjector(database, page=2)) as projector:
-        projector.advance()
+def test_a_refill_completes_in_one_pass(runtime):
     with pytest.raises(RefillPending):
         runtime.queries.orders.counts()
     projections, head, progress = runtime.storage.projections(), runtime.storage.store().head(), []
@@ -88,13 +86,21 @@ def test_a_refill_completes_what_a_projector_has_started_in_one_pass(runtime, da
 
     assert progress == [(head, head)]
     assert sum(runtime.queries.orders.counts().values()) == 1
-    assert projections.rollback("order_summary").position == head
     assert projections.verify() == []
 
 
-def test_a_projector_completes_a_refill_that_nobody_runs(runtime, database):
-    catch_up(database)
-    assert sum(runtime.queries.orders.counts().values()) == 1
+def test_a_report_sees_the_same_rows_until_the_refill_replaces_them(runtime, database):
+    projections = runtime.storage.projections()
+    projections.refill()
+    report = "SELECT order_id, stage FROM order_summary_v1"
+    rows = execute(database, report)
+    execute(database, RESET)
+    with closing(PostgresProjector(database, page=2)) as projector:
+        projector.advance()
+    assert execute(database, report) == rows != []
+    assert projections.incomplete() == ["attention", "order_summary"]
+    projections.refill()
+    assert execute(database, report) == rows
 
 
 def test_migrate_up_fails_if_a_read_model_stays_incomplete(runtime, database, tmp_path):
