@@ -61,7 +61,7 @@ class Customers:
         if self._settings.database_url and not self._erasure_log_path.is_absolute():
             raise Misconfigured(
                 f"the erasure log {self._erasure_log_path} depends on the working directory, so a restore could miss "
-                "it: set `erasure_log_file` to an absolute path, and move any existing log there"
+                f"it: set `erasure_log_file` to its absolute path, which here is {self._erasure_log_path.resolve()}"
             )
 
     def require_erasure_log(self) -> None:

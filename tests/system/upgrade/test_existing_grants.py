@@ -78,7 +78,10 @@ def test_the_migrations_grant_their_new_tables_to_the_writer_and_the_projector_o
 
     assert new.call("migrate", "grants", "--existing").code == 0
     changed = set(execute(empty_database, PRIVILEGES)) ^ migrated
-    assert {row for row in changed if row[0] != roles["reader"]} == {(roles["writer"], "bundles", "DELETE")}
+    assert {row for row in changed if row[0] != roles["reader"]} == {
+        (roles["writer"], "bundles", "DELETE"),
+        (roles["writer"], "restores", "DELETE"),  # a new privilege on an old table, for `resume --nothing-lost`
+    }
 
 
 @pytest.mark.parametrize("has_key_access", [True, False])
