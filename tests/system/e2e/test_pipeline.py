@@ -8,6 +8,7 @@ import pytest
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.program import Program, order_file, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
@@ -89,6 +90,7 @@ def test_worker_shuts_down_in_time_without_its_database(
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
+    standalone.environment |= MASTER_KEY_ENV
     order_file(tmp_path / "o.jsonl", 5)
     standalone.call("submit", "o.jsonl", DATABASE_URL=dsn)
     arguments = ("worker", "--gateway-url", simulator.url, "--drain-timeout", "3")
@@ -114,6 +116,7 @@ def test_second_signal_exits_immediately(
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
+    standalone.environment |= MASTER_KEY_ENV
     # The drain waits for the database only until the lease expires.
     with standalone.running(
         "worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn, ORDERWRIGHT_LEASE_S="60"
