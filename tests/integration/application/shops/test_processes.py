@@ -97,6 +97,7 @@ def test_a_shop_is_connected_survives_a_crash_and_keeps_no_erased_data(program, 
 
     assert "remove main from" in program.call("shops", "disconnect", "main").err
     (program.folder / "orderwright.toml").write_text("")
+    program.environment = {k: v for k, v in program.environment.items() if not k.startswith("ORDERWRIGHT_SHOP_MAIN_")}
     run(program, PAGE.span("orderwright shops disconnect"))
     assert rows("SELECT FROM shop_orders UNION ALL SELECT FROM subscriptions") == []
 
