@@ -21,7 +21,12 @@ _KEY_SETTING = re.compile(
     [ \t]*=[ \t]*(?P<quote>"{3}|'{3}|"|')(?P<value>(?:\\.|[^\\])*?)(?P=quote)""",
     re.VERBOSE | re.DOTALL,
 )
-_KEY_VARIABLE = re.compile(rb"""ORDERWRIGHT_(?:(?:PREVIOUS_)?MASTER_KEY|CUSTOMER_LINK_KEYS)=["']?([^"'\n$][^"'\n]*)""")
+_KEY_VARIABLE = re.compile(
+    rb"""ORDERWRIGHT_(?:(?:PREVIOUS_)?MASTER_KEY|CUSTOMER_LINK_KEYS)=["']?(?!\$)
+    ((?:(?<=["'])|(?<=KEYS=))[^"'\n]+  # a quoted value or a list can contain spaces
+    |[^\s"']+)""",
+    re.VERBOSE,
+)
 
 
 def copy_without_keys(settings: Path, copy: Path) -> None:
