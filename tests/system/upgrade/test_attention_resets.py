@@ -1,4 +1,4 @@
-"""A migration makes the projector recompute the needs-attention items that it outdates, also with partitions."""
+"""A migration resets the needs-attention items that it outdates, also with partitions."""
 
 import psycopg
 import pytest

@@ -18,6 +18,7 @@ from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
+from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.postgres.projections.comparison import verify
 from orderwright.infrastructure.postgres.refill import incomplete_models
@@ -149,6 +150,7 @@ def test_the_upgrade_ends_a_stored_dismissal_whose_problem_has_occurred_again(op
         migration = (ROOT / "migrations/0109_attention_dismissals.sql").read_bytes()
         connection.execute(migration.replace(b"SELECT end_older_processes();", b""))
     assert incomplete_models(operator.database) == ["attention"]
+    Projections(operator.database, direct=operator.database).refill()
     assert (operator.items(), operator.shop.store.read_orders(["o1"])) == ([item], history)
     assert "download-book" in operator.run("orders show o1").stdout
     operator.run("attention dismiss o1 download-book --reason download")
