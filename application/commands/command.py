@@ -54,6 +54,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     """Reads the events of a stock stream from a time on."""
     stock_moved_by: Callable[[Sequence[str], datetime], Sequence[str]] = lambda streams, _time: streams
     """Looks up those of the stock streams that had a movement at or before a time."""
+    require_warehouse_rule: Callable[[], None] = lambda: None
+    """Raises `CommandRefused` if the shop has a warehouse rule that this process lacks. Call it before the rule."""
 
     def recorded(self, kind: type[T]) -> list[T]:
         """Return the order's stored events of one type, oldest first."""
@@ -116,8 +118,6 @@ class OrderCommand(ABC):
     """Whether `decide` reads the stock of `new_skus`, or of their components, at every warehouse."""
     resolves_variations: ClassVar[bool] = False
     """Whether a variation among `new_skus` means its parent. A connector has already chosen the SKUs of its lines."""
-    applies_warehouse_rule: ClassVar[bool] = False
-    """Whether the command calls the shop's warehouse rule, so that a process which lacks the rule must refuse it."""
     links_replacements: ClassVar[bool] = False
     """Whether all direct and indirect replacements of the order count as linked orders."""
     explanations: ClassVar[tuple[str, ...]] = ("note",)

@@ -89,9 +89,15 @@ def run_check(name: str, check: Check) -> list[Finding]:
 
 
 def examine(checks: Checks, run: RunCheck = run_check) -> Iterator[Finding]:
-    """Run the checks in dependency order, so that the first failure is the root cause."""
+    """Report the checks in dependency order, so that the first failure is the root cause."""
     yield installation.python()
-    yield from _examine_services(checks, lambda name, check: run(name, _with_timeout(name, check)))
+    findings = list(_examine_stores(checks, run))
+    if not _has_failed("copy", findings):  # a copy must not reach a live provider
+        yield from _examine_services(checks, lambda name, check: run(name, _with_timeout(name, check)))
+    yield from findings
+
+
+def _examine_stores(checks: Checks, run: RunCheck) -> Iterator[Finding]:
     cluster = run("etcd", checks.etcd)
     yield from cluster
     yield from run("disk space", checks.disks)

@@ -344,12 +344,12 @@ class MoveParcel(WarehouseReport):
     operation = "move"
     records = (fulfillments.FulfillmentCreated,)
     adds_stock = True  # it releases stock, and reads that of every warehouse
-    applies_warehouse_rule = True
 
     destination: str
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         destination = context.known_warehouse(self.destination, field="destination")
+        context.require_warehouse_rule()
         return parcel_moves.move_parcel(view, self._number(view), destination, context, by=context.actor)
 
     def effect(self, change: Transition) -> Effect:

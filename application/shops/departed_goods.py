@@ -204,7 +204,11 @@ def _plan_parcel(draft: Draft, units: tuple[Units, ...], counter: str, *, is_in_
     view = draft.view
     context = draft.context
     known = [warehouse.id for warehouse in context.warehouses]
-    candidates = [counter] if counter else [warehouse.id for warehouse in candidate_warehouses(view, units, context)]
+    if counter:
+        candidates = [counter]
+    else:
+        context.require_warehouse_rule()
+        candidates = [warehouse.id for warehouse in candidate_warehouses(view, units, context)]
     if not candidates or candidates[0] not in known:
         raise CommandRefused("no warehouse can have shipped the order; check the setting `warehouses`")
     warehouse = max(candidates, key=lambda name: sum(_in_stock(context, name, *each) for each in by_sku(units).items()))

@@ -4,7 +4,8 @@ A copy may use only what is known to be a test: a service that is simulated, rep
 Everything else counts as live, including a service that does not answer, a mail server, a shop and a custom step.
 
 Workers and shop connectors apply the rule when they start and again after an outage, because the database can be
-replaced while they run. Webhook endpoints are not settings, so their query treats them as disabled.
+replaced while they run. The other readers of providers apply it once, except for `recover`, with which the operator
+declares that the database is no copy. Webhook endpoints are not settings, so their query treats them as disabled.
 """
 
 from collections.abc import Iterator

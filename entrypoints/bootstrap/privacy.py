@@ -67,14 +67,12 @@ class Customers:
     def require_erasure_log(self) -> None:
         """Raise `Misconfigured` if `recover` would miss the log of earlier erasures."""
         self.require_absolute_erasure_log()
-        if self._erasure_log_path.exists():
-            return
-        # The intake destroys keys that no order uses, and does not log that.
-        if self._orders().index.of(self._storage.person_keys().erased()):
+        # The database cannot tell, because the first erasure may have come after its backup.
+        if self._settings.database_url and not self._erasure_log_path.exists():
             raise Misconfigured(
-                f"this database has erased customers, but the erasure log {self._erasure_log_path} does not exist: put "
-                "your copy there, or correct `erasure_log_file`. If every copy is lost, create an empty file, and "
-                "repeat the erasures since the backup from your own records"
+                f"the erasure log {self._erasure_log_path} does not exist: put your copy there, or correct "
+                "`erasure_log_file`. If you have never erased a customer, create an empty file. Do so also if every "
+                "copy is lost, and then repeat the erasures since the backup from your own records"
             )
 
     def eraser(self, operator: "Operator", *, processes_stopped: bool = False) -> "Eraser":

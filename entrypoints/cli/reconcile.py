@@ -218,6 +218,10 @@ def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) ->
 
 def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
+    from orderwright.entrypoints.bootstrap import copies
+
+    if not scope.statement:
+        copies.refuse_live_settings(runtime)
     features = runtime.gateway.payment_features
     provider = None if scope.statement else runtime.gateway.payment_provider()
     can_list = provider and provider.listing

@@ -28,7 +28,7 @@ from orderwright.application.ports.incoming_webhooks import (
 from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
-from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap import Runtime, copies
 from orderwright.entrypoints.web.server import ThrottledLog
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
@@ -57,6 +57,7 @@ def create_webhooks(runtime: Runtime) -> tuple[WSGIApplication, InboxProcessor]:
             f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, or a custom provider with `webhooks`, to verify signatures "
             "(docs/how-to/external-services.md)"
         )
+    copies.refuse_live_settings(runtime)
     inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
 
     def store(event: WebhookEvent) -> None:

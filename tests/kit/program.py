@@ -149,8 +149,11 @@ class BackgroundProcess:
 
 
 def erasure_log_in(folder: Path) -> dict[str, str]:
-    """Return the variable that names the folder's default erasure log by an absolute path."""
-    return {"ORDERWRIGHT_ERASURE_LOG_FILE": str(folder / ".orderwright" / "forgotten.jsonl")}
+    """Create the folder's default erasure log, and return the variable that names it by an absolute path."""
+    path = folder / ".orderwright" / "forgotten.jsonl"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.touch()
+    return {"ORDERWRIGHT_ERASURE_LOG_FILE": str(path)}
 
 
 def assert_no_traceback(result: ProcessResult) -> ProcessResult:

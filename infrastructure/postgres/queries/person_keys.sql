@@ -91,9 +91,6 @@ SET wrapped = NULL, name = NULL, lookup = NULL, withdrawn = NULL, emails = '{}',
     erased_at = clock_timestamp()
 WHERE owner = ANY (%(owners)b::text[]) AND wrapped IS NOT NULL
 
--- name: erased
-SELECT owner FROM person_keys WHERE wrapped IS NULL
-
 -- name: page
 SELECT owner, lookup, wrapped, master, emails, name, name_hashes FROM person_keys
 WHERE wrapped IS NOT NULL AND owner > %(after)b

@@ -179,4 +179,6 @@ def environment_of(directory: Path, settings: Mapping[str, str]) -> dict[str, st
     environment.pop("DATABASE_URL", None)
     environment["ORDERWRIGHT_CONFIG"] = str(directory / "orderwright.toml")
     environment["ORDERWRIGHT_DATA_DIR"] = str(directory / "data")
+    (directory / "data").mkdir(exist_ok=True)
+    (directory / "data" / "forgotten.jsonl").touch()  # `recover` needs the erasure log
     return {**environment, "PYTHONPATH": str(ROOT), **settings}

@@ -171,6 +171,7 @@ def restore(sandbox: Sandbox, version: str, options: str = "") -> None:
 
 def recover_and_resume(sandbox: Sandbox) -> None:
     """Run the commands of "After a restore", and check that the database waits until the last one."""
+    sandbox.run_script("sudo -u orderwright touch /var/lib/orderwright/forgotten.jsonl")
     for block in BACKUP_GUIDE.shell_blocks_under("After a restore"):
         assert is_waiting(sandbox)
         sandbox.run_script(block.replace("orderwright", ORDERWRIGHT))

@@ -18,6 +18,7 @@ from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.simulator.settings import Behavior
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
+from tests.kit.program import erasure_log_in
 from tests.kit.servers import examplepay
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.simulator import Simulator
@@ -378,6 +379,7 @@ def test_recovery_leaves_the_orders_of_another_gateway_unchecked(automatic):
     team.order("A-1", "POT")
     team.deploy(payment_service=team.new.url)
     team.order("B-1", "POT")
+    erasure_log_in(Path.cwd())
     team.run("recover --yes", code=4)
     assert [team.view(order_id).process.recovery.checks for order_id in ("A-1", "B-1")] == [0, 1]
     team.deploy(payment_service=team.old.url)

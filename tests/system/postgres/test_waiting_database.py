@@ -181,6 +181,15 @@ def test_a_snapshot_can_be_declared_a_copy_which_then_refuses_live_settings(
     assert site.finding("copy", **mail_settings(smtp)) is None
 
 
+def test_a_copy_does_not_read_from_a_live_provider(site: Installation) -> None:
+    site.call("resume --copy")
+    live = OFFLINE | STRIPE | {"stripe_secret_key": "sk_live_1", "stripe_webhook_secret": "whsec_1"}
+    for command in ("reconcile", "web --port 0"):
+        assert "is a copy" in site.call(command, REFUSED, **live).err
+    assert site.finding("copy", **live)["state"] == "fail"
+    assert site.finding("payment service", **live) is None
+
+
 @pytest.mark.parametrize("command", ["worker", "shop-sync"])
 def test_a_live_process_exits_when_a_copy_replaces_its_database(
     site: Installation, smtp: SmtpServer, command: str
@@ -250,7 +259,9 @@ def test_erasures_need_a_log_that_recover_finds(site: Installation) -> None:
         assert "erasure_log_file" in site.call(command, REFUSED, erasure_log_file="erasures.jsonl").err
     assert site.finding("erasure log", erasure_log_file="erasures.jsonl")["state"] == "warn"
 
+    site.back_up()
     site.call(erase)
+    site.restore()  # the database knows no erasure
     elsewhere = site.program.folder / "elsewhere.jsonl"
     site.call("recover --yes", REFUSED, erasure_log_file=str(elsewhere))
     elsewhere.touch()

@@ -6,11 +6,12 @@ from orderwright.application.orders.emails import order_emails
 DEAD_STEPS = "SELECT step FROM step_runs WHERE state = 'dead'"
 
 
-def test_a_resubmitted_guest_order_has_no_dead_letter_and_no_second_email(site, simulator, monkeypatch):
+def test_a_resubmitted_guest_order_has_no_dead_letter_and_no_second_email(site, simulator, monkeypatch, tmp_path):
     monkeypatch.setenv("ORDERWRIGHT_GATEWAY_URL", simulator.url)
     backup = site.backup()
     site.deliver(site.order("lost"))
     site.restore(backup)
+    (tmp_path / "forgotten.jsonl").touch()
     site.run("recover --yes")
     site.deliver(site.order("lost"), site.order("new"))
 
