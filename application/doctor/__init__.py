@@ -55,6 +55,7 @@ class Checks:
     disks: Check
     find_database_fault: Callable[[BaseException], DatabaseFault | None]
     database: Check
+    copy: Check
     migrations: Check
     schema: Check
     broker: Check
@@ -115,6 +116,7 @@ def _examine_stores(checks: Checks, run: RunCheck) -> Iterator[Finding]:
 def _database_checks(checks: Checks) -> dict[str, Check]:
     return {
         "database": checks.database,
+        "copy": checks.copy,
         "migrations": checks.migrations,
         "schema": checks.schema,
         "broker": checks.broker,

@@ -220,9 +220,9 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
     from orderwright.entrypoints.bootstrap import copies
 
-    if not scope.statement:
-        copies.refuse_live_settings(runtime)
     features = runtime.gateway.payment_features
+    if features.has_gateway and not scope.statement:
+        copies.refuse_live_settings(runtime)
     provider = None if scope.statement else runtime.gateway.payment_provider()
     can_list = provider and provider.listing
     if can_list and (features.has_credentials(runtime.settings) or not scope.count_file):

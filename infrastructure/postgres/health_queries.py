@@ -4,8 +4,11 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+import psycopg
+
 from orderwright.application.ports import health_queries as port
 from orderwright.application.projections.order_stages import OPEN_STAGES
+from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import (
     ConnectionSource,
@@ -23,6 +26,7 @@ from orderwright.infrastructure.postgres.refill import RefillGuard
 _SQL = dict(load("health_queries"))
 # The alerts run both queries every minute, so they share a round trip.
 _SQL["server_state"] = b"SELECT * FROM (%b\n) AS s, (%b\n) AS o" % (_SQL["server"], _SQL["write_obstacles"])
+_SQL["is_copy"] = load("restores")["is_copy"]
 STATEMENT_TIMEOUT = "50s"
 DEADLINE_S = 60.0
 LASTING_WAIT_S = 3.0
@@ -86,6 +90,13 @@ class HealthQueries:
     def has_worker(self) -> bool:
         """Return whether a step worker is running."""
         return bool(self._fetch_one("has_worker")[0])
+
+    def is_known_copy(self) -> bool:
+        """Return whether an operator has confirmed the database as a copy. This works before a pending migration."""
+        try:
+            return bool(self._fetch_one("is_copy")[0])
+        except (OrderwrightError, psycopg.Error):  # other checks report the cause, such as an older schema
+            return False
 
     def is_stopped(self) -> bool:
         """Return whether the pipeline has run before, and no process is running now."""

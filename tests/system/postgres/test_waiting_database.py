@@ -18,6 +18,7 @@ from orderwright.application.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime, copies
 from orderwright.entrypoints.bootstrap.doctor import health_scanner
 from orderwright.entrypoints.cli.exit_codes import REFUSED, UNREACHABLE
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.kit.orders import order_document
 from tests.kit.postgres.backups import count_events, execute
@@ -149,6 +150,7 @@ def test_no_token_works_until_resume_and_a_running_process_then_continues(site: 
         await_that(lambda: api_status(port, token) == 200, within_s=WAIT_S, interval_s=0.2)
         site.submit("B")
         await_that(lambda: count_events(site.dsn, "Captured") == 2, within_s=WAIT_S, interval_s=0.2)
+        await_that(HealthQueries(site.dsn).has_worker, within_s=WAIT_S, interval_s=0.2)
         site.call("resume --copy", REFUSED)
 
 
@@ -186,6 +188,8 @@ def test_a_copy_does_not_read_from_a_live_provider(site: Installation) -> None:
     live = OFFLINE | STRIPE | {"stripe_secret_key": "sk_live_1", "stripe_webhook_secret": "whsec_1"}
     for command in ("reconcile", "web --port 0"):
         assert "is a copy" in site.call(command, REFUSED, **live).err
+    assert site.finding("payment service", **live) is None
+    execute(site.dsn, "DELETE FROM orderwright_migrations WHERE version = 132")  # as before an upgrade's rehearsal
     assert site.finding("copy", **live)["state"] == "fail"
     assert site.finding("payment service", **live) is None
 
