@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
@@ -124,6 +124,8 @@ class OrderCommand(ABC):
     """The fields that only explain a request. A repeat may differ in them; its result says that they were not stored."""
 
     order_id: str
+    confirm: bool = field(default=False, kw_only=True)
+    """Whether to apply the command despite its `doubts`."""
 
     def __post_init__(self) -> None:
         checked = {"order_id": id_encoding.validate_id(self.order_id, "order_id"), **self.validate()}
@@ -174,6 +176,10 @@ class OrderCommand(ABC):
     def notice(self, _after: OrderView, /) -> str:
         """Return what the caller must know about the order after the command, even if nothing changed."""
         return ""
+
+    def doubts(self, _change: Transition, _context: CommandContext, /) -> list[str]:
+        """Return the reasons why the request may be a mistake. Without `confirm`, the handler then writes nothing."""
+        return []
 
     def input_warnings(self, _change: Transition, _context: CommandContext, /) -> list[str]:
         """Return the reasons why the input of an applied command may be a mistake. They join the result's notice."""

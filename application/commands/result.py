@@ -1,9 +1,10 @@
 """The result of a command: its status and its effect on money and goods."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import MISSING, dataclass, field, fields
 from datetime import date
 from enum import StrEnum
+from itertools import islice
 from typing import Any
 
 from orderwright.domain.errors import CommandRefused
@@ -28,6 +29,12 @@ class KeyConflict(CommandRefused):
     """The idempotency key was already used for a different request."""
 
     code = "idempotency_key_reused"
+
+
+class ConfirmationRequired(CommandRefused):
+    """The request may be a mistake. Nothing was written. To apply it anyway, send it again with `confirm`."""
+
+    code = "confirmation_required"
 
 
 class EffectChanged(CommandRefused):
@@ -279,6 +286,14 @@ class CommandResult(PublicModel):
 
     def __repr__(self) -> str:
         return _repr_without_defaults(self)
+
+
+def refuse_doubts(doubts: Iterable[str], effect: Effect) -> None:
+    """Raise `ConfirmationRequired` if there is a doubt about a request that would have this effect."""
+    if doubt := join("; ", islice(filter(None, doubts), SUMMARY_LINES)):
+        summary = effect_text(effect, "x")
+        outcome = Text(" (if confirmed: ", summary, ")") if summary else ""
+        raise ConfirmationRequired(Text(doubt, outcome), field="confirm")
 
 
 def require_effect(effect: Effect, expected: Effect | None) -> None:

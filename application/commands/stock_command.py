@@ -47,6 +47,8 @@ class StockPlan:
 
     changes: Sequence[tuple[str, stocks.StockCommand]] = ()
     notice: str = ""
+    doubt: str = field(default="", kw_only=True)
+    """Why the command may be a mistake. Without `confirm`, the handler then writes nothing."""
     based_on: Mapping[str, int] = field(default_factory=dict)
     """The versions of the streams that the plan depends on. Only order processing may have changed them since."""
     counted_parcels: Collection[str] = ()
@@ -66,6 +68,8 @@ class StockCommand(ABC):
 
     warehouse: str
     sku: str
+    confirm: bool = field(default=False, kw_only=True)
+    """Whether to apply the command despite the doubt of its plan."""
 
     def __post_init__(self) -> None:
         check_warehouse(self.warehouse)

@@ -15,6 +15,7 @@ from orderwright.application.commands.result import (
     KeyConflict,
     Status,
     StockChange,
+    refuse_doubts,
     require_effect,
 )
 from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, needs_orders
@@ -117,7 +118,11 @@ class StockHandler:
         """Plan and store the commands. A write-off that affects parcels also changes orders, so it must come alone."""
 
         def check(booking: Booking) -> None:
-            require_effect(_result(booking).effect, expect)
+            effect = _result(booking).effect
+            refuse_doubts(
+                (plan.doubt for part, (plan, _) in zip(parts, plans, strict=True) if not part.confirm), effect
+            )
+            require_effect(effect, expect)
 
         for part in parts:
             self.require_tracked(part)

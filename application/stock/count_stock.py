@@ -47,7 +47,6 @@ class CountStock(StockQuantityCommand):
 
     at: datetime | None = None
     packed_included: bool | None = None
-    confirm: bool = False
 
     def __post_init__(self) -> None:
         super().__post_init__()
