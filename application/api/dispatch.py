@@ -76,7 +76,10 @@ def _has_status(result: object, status: Status) -> bool:
 
 
 def _fingerprint(context: Context, key: str, body: bytes) -> bytes:
-    """Hash a body regardless of spacing and field order. The hash is keyed, because a body can hold personal data."""
+    """Hash a body regardless of spacing, field order and `confirm`. The hash is keyed, as it can cover personal data."""
     with suppress(orjson.JSONDecodeError, orjson.JSONEncodeError):
-        body = orjson.dumps(orjson.loads(body), option=orjson.OPT_SORT_KEYS)
+        fields = orjson.loads(body)
+        if isinstance(fields, dict):
+            fields.pop("confirm", None)
+        body = orjson.dumps(fields, option=orjson.OPT_SORT_KEYS)
     return context.backend.keys().lookup(CustomerIdentity(message=f"{key} {sha256(body).hexdigest()}"))

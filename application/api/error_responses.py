@@ -6,7 +6,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.application.api.submission import OrderConflict
-from orderwright.application.commands.result import KeyConflict, OrderChanged
+from orderwright.application.commands.result import ConfirmationRequired, KeyConflict, OrderChanged
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain import errors
 from orderwright.domain.text import TextValue
@@ -76,6 +76,8 @@ def to_error(problem: Problem) -> errors.OrderwrightError:
 def _exception(problem: Problem) -> errors.OrderwrightError:
     name = problem.type.removeprefix(TYPE_PREFIX)
     kind = _TYPES[name][0] if name in _TYPES else _class_for_status(problem.status)
+    if problem.code == ConfirmationRequired.code:
+        kind = ConfirmationRequired
     if issubclass(kind, Refusal):
         return kind(problem.errors, undecodable=problem.status == 400)
     if issubclass(kind, errors.CommandRefused) and problem.errors:

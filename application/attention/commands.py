@@ -128,12 +128,12 @@ class SettleMoneyOwed(OrderCommand):
             return Effect(settled=paid if paid.amount else None, kept=rest)
         return Effect(settled=paid)
 
-    def input_warnings(self, change: Transition, _context: CommandContext) -> list[str]:
-        item = self._owed(change.before)
-        _, rest = self._divide(item)
-        if rest.amount and not self.keep_rest:
-            return [Text(rest, " stays owed")]
-        if item.is_refund_in_progress:
+    def notice(self, after: OrderView) -> str:
+        owed = sum(item.amount.amount for item in money_owed(after) if item.amount)
+        return Text(after.money(owed), " stays owed") if owed and self.amount is not None else ""
+
+    def doubts(self, change: Transition, _context: CommandContext) -> list[str]:
+        if self._owed(change.before).is_refund_in_progress:
             return ["settling stops the refund through the shop, unless the shop has already received the request"]
         return []
 

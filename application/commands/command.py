@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from orderwright.application.commands.outside_refunds import with_outside_refunds
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
-from orderwright.application.commands.validation import Lines
+from orderwright.application.commands.validation import Lines, check_boolean
 from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
@@ -128,6 +128,7 @@ class OrderCommand(ABC):
     """Whether to apply the command despite its `doubts`."""
 
     def __post_init__(self) -> None:
+        check_boolean(self.confirm, "confirm")
         checked = {"order_id": id_encoding.validate_id(self.order_id, "order_id"), **self.validate()}
         for name, value in checked.items():
             object.__setattr__(self, name, value)
@@ -179,10 +180,6 @@ class OrderCommand(ABC):
 
     def doubts(self, _change: Transition, _context: CommandContext, /) -> list[str]:
         """Return the reasons why the request may be a mistake. Without `confirm`, the handler then writes nothing."""
-        return []
-
-    def input_warnings(self, _change: Transition, _context: CommandContext, /) -> list[str]:
-        """Return the reasons why the input of an applied command may be a mistake. They join the result's notice."""
         return []
 
     def matches(self, _earlier: Transition, _context: CommandContext, /) -> bool:

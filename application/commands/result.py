@@ -36,6 +36,10 @@ class ConfirmationRequired(CommandRefused):
 
     code = "confirmation_required"
 
+    def __init__(self, reason: str, *, field: str | None = "confirm", doubt: str = "") -> None:
+        super().__init__(reason, field=field)
+        self.doubt = doubt or reason
+
 
 class EffectChanged(CommandRefused):
     """The action no longer has the effect that its dry run showed. Nothing was written."""
@@ -288,12 +292,13 @@ class CommandResult(PublicModel):
         return _repr_without_defaults(self)
 
 
-def refuse_doubts(doubts: Iterable[str], effect: Effect) -> None:
-    """Raise `ConfirmationRequired` if there is a doubt about a request that would have this effect."""
-    if doubt := join("; ", islice(filter(None, doubts), SUMMARY_LINES)):
+def refuse_doubts(doubts: Iterable[str], effect: Effect, reviewed: str = "") -> None:
+    """Raise `ConfirmationRequired` if a request with this effect has a doubt, other than the `reviewed` one."""
+    doubt = join("; ", islice(filter(None, doubts), SUMMARY_LINES))
+    if doubt and doubt != reviewed:
         summary = effect_text(effect, "x")
         outcome = Text(" (if confirmed: ", summary, ")") if summary else ""
-        raise ConfirmationRequired(Text(doubt, outcome), field="confirm")
+        raise ConfirmationRequired(Text(doubt, outcome), doubt=doubt)
 
 
 def require_effect(effect: Effect, expected: Effect | None) -> None:

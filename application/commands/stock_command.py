@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
+from orderwright.application.commands.validation import check_boolean
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
@@ -72,6 +73,7 @@ class StockCommand(ABC):
     """Whether to apply the command despite the doubt of its plan."""
 
     def __post_init__(self) -> None:
+        check_boolean(self.confirm, "confirm")
         check_warehouse(self.warehouse)
         object.__setattr__(self, "sku", id_encoding.validate_id(self.sku, "sku"))
 
@@ -132,8 +134,15 @@ class StockQuantityCommand(StockCommand, ABC):
         return self.warehouse if self.quantity > 0 else None
 
 
+@dataclass(frozen=True)
 class StockBatchCommand(ABC):
     """A request to change the stock of several SKUs atomically."""
+
+    confirm: bool = field(default=False, kw_only=True)
+    """Whether to apply the command despite the doubts of its parts."""
+
+    def __post_init__(self) -> None:
+        check_boolean(self.confirm, "confirm")
 
     @abstractmethod
     def parts(self) -> Sequence[StockCommand]:

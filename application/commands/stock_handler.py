@@ -41,12 +41,15 @@ class StockHandler:
     actor: str
     key: str
     dry_run: bool
+    reviewed_doubt: str = ""
 
     def execute(
         self, command: StockCommand | StockBatchCommand, expect: Effect | None
     ) -> tuple[CommandResult, Sequence[AppendRequest]]:
         """Return the result and the requests that were appended."""
         parts = command.parts() if isinstance(command, StockBatchCommand) else [command]
+        if command.confirm:
+            parts = [replace(part, confirm=True) for part in parts]
         notice = "; ".join(f"the {name} of the first request is kept" for name in parts[0].explanations)
         duplicate = CommandResult(status=Status.DUPLICATE, notice=notice)
         unbooked = self._not_booked(parts)
@@ -119,9 +122,8 @@ class StockHandler:
 
         def check(booking: Booking) -> None:
             effect = _result(booking).effect
-            refuse_doubts(
-                (plan.doubt for part, (plan, _) in zip(parts, plans, strict=True) if not part.confirm), effect
-            )
+            doubts = (plan.doubt for part, (plan, _) in zip(parts, plans, strict=True) if not part.confirm)
+            refuse_doubts(doubts, effect, self.reviewed_doubt)
             require_effect(effect, expect)
 
         for part in parts:

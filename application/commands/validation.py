@@ -51,3 +51,9 @@ def checked_lines(lines: Lines | None) -> Lines | None:
     for line, quantity in pairs:
         total[positive(line, "lines")] += quantity
     return tuple(sorted(total.items()))
+
+
+def check_boolean(value: object, field: str) -> None:
+    """Refuse anything but True and False, because a text such as "false" would count as true."""
+    if type(value) is not bool:
+        raise CommandRefused("must be true or false", field=field)

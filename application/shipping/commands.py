@@ -35,12 +35,17 @@ from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
+from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.goods_checks import dismiss_needless_counts
 from orderwright.domain.process.shipping.parcel_notices import shipping_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
-from orderwright.domain.values import by_line
+from orderwright.domain.stock import StockAdjusted
+from orderwright.domain.stock.counts import is_large_loss
+from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.text import Text, product
+from orderwright.domain.values import by_line, by_sku
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
 PICKUP_PERIOD = timedelta(days=14)
@@ -119,6 +124,8 @@ class ShipParcel(WarehouseReport):
         carrier: The carrier's name.
         lines: Shipped quantities by line number (from 1), such as `{2: 1}`.
         correct: Replace the tracking number or the carrier of a parcel that is already recorded as shipped.
+        confirm: True by default, because a warehouse reports goods that have left. Pass False for a person who may
+            still hold the box. A parcel that must not ship, such as one on hold, then needs confirmation.
     """
 
     operation = "shipped"
@@ -134,6 +141,7 @@ class ShipParcel(WarehouseReport):
     carrier: str = ""
     lines: Lines | None = None
     correct: bool = False
+    confirm: bool = True
 
     def validate(self) -> dict[str, object]:
         names = {"tracking": (self.tracking or "").strip(), "carrier": (self.carrier or "").strip()}
@@ -187,6 +195,12 @@ class ShipParcel(WarehouseReport):
             units=with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units())),
             unbilled=number in unbilled_surplus(change.after),
         )
+
+    def doubts(self, change: Transition, _context: CommandContext) -> list[str]:
+        number = self._number(change.before)
+        if change.before.fulfillments[number].has_left():
+            return []
+        return [reason_not_to_ship(change.before, number) or shipping_notice(change.after, number)]
 
     def notice(self, after: OrderView) -> str:
         times = {number: parcel.as_shipped().left_at for number, parcel in after.fulfillments.items()}
@@ -281,6 +295,7 @@ class ReportShortPick(WarehouseReport):
     """Report that units of a parcel are missing from the warehouse, so that a worker looks for other stock.
 
     The shelf is assumed to be empty, so this also writes off the warehouse's unallocated stock of the same SKUs.
+    An unusually large write-off needs `confirm`.
     Without an idempotency key, a second report of the same lines and quantities is ignored as a duplicate.
 
     A missing component takes its whole bundle out of the parcel, and the other components stay in stock. The bundle's
@@ -310,6 +325,20 @@ class ReportShortPick(WarehouseReport):
     def effect(self, change: Transition) -> Effect:
         view = change.before
         return Effect(parcel=self._number(view), units=with_skus(view, by_line(as_units(view, self.lines))))
+
+    def doubts(self, change: Transition, context: CommandContext) -> list[str]:
+        [report] = change.find(fulfillments.ShortPicked, self._stream(change.before))
+        doubts: list[str] = []
+        for stream, event in change.events:
+            if isinstance(event, StockAdjusted):
+                _, sku = warehouse_and_sku(stream)
+                others = -event.quantity - by_sku(report.lost())[sku]
+                recorded = context.stock[stream].on_hand - event.quantity  # `decide` has applied the write-off
+                if is_large_loss(others, recorded):
+                    doubts.append(
+                        Text(f"an empty shelf means that {others} more of ", product(decode_id(sku)), " are lost")
+                    )
+        return doubts
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         reports = earlier.find(fulfillments.ShortPicked, self._stream(earlier.before))

@@ -129,7 +129,9 @@ class _CheckedReport(WarehouseReport):
 
 @dataclass(frozen=True, kw_only=True)
 class ShipCheckedParcel(_CheckedReport, ShipParcel):
-    """`ShipParcel` with the packer's answer."""
+    """`ShipParcel` with the packer's answer. Staff may still hold the box, so they must confirm a doubt."""
+
+    confirm: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -150,6 +152,7 @@ class ShipPackedParcel(ShipCheckedParcel):
     """
 
     revision: str
+    confirm: bool = True  # `decide` refuses a doubtful parcel
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number = self._number(view)

@@ -42,6 +42,7 @@ class ReceiveDelivery(stock_command.StockBatchCommand):
     part: str = ""
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         id_encoding.validate_id(self.delivery, "delivery")
         rows = list(islice(self.items, MAX_DELIVERY_ITEMS + 1))
         if not rows:

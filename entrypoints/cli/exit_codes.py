@@ -8,6 +8,7 @@ from orderwright.domain import errors
 
 OK, FAILED, USAGE, REFUSED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 130
 _WITH_OPTIONS: dict[str | None, str] = {
+    "confirm": "{}; nothing was changed. If the request is right, repeat it with --yes",
     "correct": "{}; --correct makes a correction",
     "earlier_refunds": "--earlier-refunds: {}",
     "payment": "payment: {} (see --payment and --paid-by)",

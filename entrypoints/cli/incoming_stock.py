@@ -233,6 +233,8 @@ def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -
     """Record the commands in batches. If there are several, check them all first, so that a refusal changes nothing."""
     from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
 
+    if cli.yes:
+        commands = [replace(each, confirm=True) for each in commands]
     handler = runtime.handler(dry_run=cli.dry_run)
     execute = partial(handler.execute, actor=cli.actor, key=cli.key and checked_id(cli.key, "--key"))
     changed = 0

@@ -6,13 +6,14 @@ rejected, the command reports that row and continues with the next row.
 
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Protocol, TypeVar
 
 import typer
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
-from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, error_message
 from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
@@ -32,8 +33,9 @@ Key = Annotated[
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
 Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
+Confirm = Annotated[bool, typer.Option("--yes", help="apply the change even if it needs confirmation")]
 Json = Annotated[bool, typer.Option("--json", help="also print each result or refusal as one line of JSON")]
-KEYLESS_WRITE_OPTIONS = {"dry_run": DryRun, "json": Json}
+KEYLESS_WRITE_OPTIONS = {"dry_run": DryRun, "yes": Confirm, "json": Json}
 WRITE_OPTIONS = {"key": Key, **KEYLESS_WRITE_OPTIONS}
 
 MAX_MESSAGES = 20
@@ -134,7 +136,9 @@ def execute(cli: Cli, command: "OrderCommand") -> int:
 
 
 def apply(cli: Cli, runtime: "Runtime", command: "Command") -> "CommandResult":
-    """Run a command as the current user, with the values of --key and --dry-run."""
+    """Run a command as the current user, with the values of --key, --dry-run and --yes."""
+    if cli.yes:
+        command = replace(command, confirm=True)
     handler = runtime.handler(dry_run=cli.dry_run)
     return handler.execute(command, actor=cli.actor, key=cli.key, dry_run=cli.dry_run)
 
@@ -195,7 +199,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 result = execute(row)
             except CommandRefused as error:
                 cli.outcome(error, row=label(row))
-                message, failed = str(error), True
+                message, failed = error_message(error), True
             else:
                 cli.outcome(result, row=label(row))
                 failed = result.status == "too_late"

@@ -342,7 +342,7 @@ _COMMANDS = {
     ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
     ActionName.DECIDE_REFUND: "payments decide {order} {item} {earlier}",
     ActionName.REVIEW_FAILED_REFUNDS: "dlq list {order_filter} step=refund",
-    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY {tracking}",
+    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY {tracking} --yes",
     ActionName.SHIP_PARCEL: "parcels shipped {order} {parcel_option} {tracking}",
     ActionName.MARK_READY: "parcels ready {order} {parcel_option}",
     ActionName.MARK_COLLECTED: "parcels collected {order} {parcel_option}",

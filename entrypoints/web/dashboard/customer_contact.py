@@ -7,7 +7,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 
 def contact_form(name: str, context: RequestContext, order_id: str) -> Page:
@@ -22,7 +22,7 @@ def contact_form(name: str, context: RequestContext, order_id: str) -> Page:
     return Page(f"forms/{name}.html", data)
 
 
-def contact(context: RequestContext, order_id: str) -> Redirect:
+def contact(context: RequestContext, order_id: str) -> ViewResult:
     """Change the fields that are filled in."""
     email = context.request.form.get("email", "").strip() or None
     phone = context.request.form.get("phone", "").strip() or None
@@ -33,7 +33,7 @@ def contact(context: RequestContext, order_id: str) -> Redirect:
     return run_command(context, command, Redirect(f"Contact details saved.{advice}", "order", {"order_id": order_id}))
 
 
-def resend(context: RequestContext, number: int, order_id: str) -> Redirect:
+def resend(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Queue an email again."""
     done = Redirect("The email is queued again.", "order", {"order_id": order_id})
     return run_command(context, ResendEmail(order_id, number=number), done)

@@ -93,7 +93,8 @@ def _changes_amount_to_pay(context: RequestContext, command: EditOrder) -> bool:
     """Preview an edit that has no `notify`. A form that is submitted again gets the same answer as before."""
     key = idempotency_key(context.request)
     try:
-        result = context.runtime.handler().execute(command, actor=context.user.actor, key=key, dry_run=True)
+        confirmed = replace(command, confirm=True)  # the review page shows any doubt
+        result = context.runtime.handler().execute(confirmed, actor=context.user.actor, key=key, dry_run=True)
     except KeyConflict:  # the form has already requested its edit with `notify`
         return True
     effect = result.effect

@@ -8,7 +8,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note
-from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 
 def texts_form(name: str, context: RequestContext, order_id: str) -> Page:
@@ -18,7 +18,7 @@ def texts_form(name: str, context: RequestContext, order_id: str) -> Page:
     return Page(f"forms/{name}.html", data)
 
 
-def change_texts(context: RequestContext, order_id: str) -> Redirect:
+def change_texts(context: RequestContext, order_id: str) -> ViewResult:
     """Change the texts that are filled in, and remove those whose box is checked."""
     numbers = context.order_view(order_id).placed.lines_by_number()
     lines = {number: text for number in numbers if (text := _entered(context, f"text-{number}")) is not None}

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from orderwright.application.commands.result import Effect, EffectChanged
+from orderwright.application.commands.result import ConfirmationRequired, Effect, EffectChanged
 from orderwright.application.payments.commands import Collection, CollectPayment
 from orderwright.application.queries.display_formatting import counted
 from orderwright.application.submission import parse_note
@@ -49,7 +49,6 @@ class _Payment(NamedTuple):
     amount: Money
     effect: Effect
     description: str
-    warning: str
 
 
 def selection_form(name: str, context: RequestContext) -> Page:
@@ -114,6 +113,10 @@ def _preview(context: RequestContext, order_ids: Sequence[str]) -> Preview | Red
         )
         try:
             payments.append(_dry_run(context, view, command, amount))
+        except ConfirmationRequired as refusal:
+            skipped.append(
+                Text(f"Order {order_id} is skipped: ", refusal.doubt, ". To confirm it, use the order's page.")
+            )
         except CommandRefused as refusal:
             skipped.append(Text(f"Order {order_id} is skipped: ", reason_text(refusal), "."))
     if not payments:
@@ -123,7 +126,7 @@ def _preview(context: RequestContext, order_ids: Sequence[str]) -> Preview | Red
         summary=Text("Record ", _total(payments)),
         effect=[(payment.command.order_id, payment.key, payment.effect) for payment in payments],
         details=[payment.description for payment in payments],
-        warning=join(" ", [*skipped, *(payment.warning for payment in payments if payment.warning)]),
+        warning=join(" ", skipped),
         apply=lambda: _apply(context, payments, order_ids),
     )
 
@@ -145,8 +148,7 @@ def _dry_run(context: RequestContext, view: OrderView, command: CollectPayment, 
     if amount > row.awaited - row.on_delivery:
         description += ". This lowers the cash on delivery"
     description = join(". ", [description, *bank_details(command)])
-    warning = Text(f"Order {command.order_id}: ", result.notice, ".") if result.notice else ""
-    return _Payment(command, key, view.money(amount), result.effect, description, warning)
+    return _Payment(command, key, view.money(amount), result.effect, description)
 
 
 def _apply(context: RequestContext, payments: Sequence[_Payment], order_ids: Sequence[str]) -> Redirect:

@@ -16,7 +16,7 @@ from orderwright.domain.stored_text import stored_text
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
-from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 
 def accept_form(name: str, context: RequestContext, order_id: str) -> Page:
@@ -36,7 +36,7 @@ def accept_form(name: str, context: RequestContext, order_id: str) -> Page:
     return Page(f"forms/{name}.html", data | goods)
 
 
-def accept(context: RequestContext, order_id: str) -> Redirect:
+def accept(context: RequestContext, order_id: str) -> ViewResult:
     """Give the order the shop's lines."""
     difference = choice(context.request, "difference", Difference)
     command = AcceptShopLines(order_id, item=context.request.form.get("item", ""), difference=difference)
@@ -53,7 +53,7 @@ def goods_left_form(name: str, context: RequestContext, order_id: str) -> Page:
     return Page(f"forms/{name}.html", data)
 
 
-def goods_left(context: RequestContext, order_id: str) -> Redirect:
+def goods_left(context: RequestContext, order_id: str) -> ViewResult:
     """Record the order's goods as shipped."""
     done = Redirect("The goods are recorded as shipped.", "order", {"order_id": order_id})
     return run_command(context, ConfirmGoodsLeft(order_id), done)

@@ -212,11 +212,39 @@ def test_the_edit_form_preselects_the_email_if_the_amount_to_pay_changes(shop, o
     assert edit.request.notify == notifies
 
 
-def test_both_confirmations_warn_of_a_repeated_payment_and_an_early_bank_date(shop):
+def test_a_repeated_payment_with_an_early_bank_date_needs_its_own_review(shop):
     payment = {"amount_major": "10.00", "bank_date": "0027-01-29", "bank_reference": "INV 1"}
     shop.browser.submit("/order/o1", "/record-payment/", **payment)
     row = {"order:o1": "1-1499", "amount:o1": "10.00", "date:o1": "0027-01-29", "reference:o1": "INV 1"}
+    skipped = shop.browser.follow(shop.browser.review(UNPAID, FORM, **row))
     single = shop.browser.review("/order/o1", "/record-payment/", **payment)
-    for page in (single, shop.browser.review(UNPAID, FORM, **row)):
-        assert "has the same amount and bank details" in page.text
-        assert "0027-01-29 is before the order" in page.text
+    assert "Order o1 is skipped" in skipped
+    for page in (single.text, skipped):
+        assert "has the same amount and bank details" in page
+        assert "is before the order" in page
+    assert awaited(shop)[0] == 1499
+    shop.browser.follow(shop.browser.confirm(single))
+    assert awaited(shop)[0] == 499
+
+
+def test_a_confirmation_covers_only_the_doubt_that_its_page_showed(shop):
+    payment = {"amount_major": "5.00", "bank_reference": "INV 1"}
+    first, second = (shop.browser.review("/order/o1", "/record-payment/", **payment) for _ in range(2))
+    shop.browser.follow(shop.browser.confirm(first))
+    asked = shop.browser.confirm(second)
+    assert (asked.status_code, awaited(shop)[0]) == (409, 1999)
+    assert "recorded payment 1 has the same amount" in asked.text
+    for _ in range(2):
+        shop.browser.follow(shop.browser.confirm(asked))
+    assert awaited(shop)[0] == 1499
+
+
+def test_a_form_without_a_review_page_gets_one_for_a_doubt(shop):
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=500, bank_reference="INV 1"))
+    page = shop.browser.review("/order/o1", "/record-payment/", amount_major="5.00", bank_reference="INV 1")
+    form, values = ParsedPage(page.text).forms[-1]
+    del values["confirmed"]
+    asked = shop.browser.post(form["action"], values)
+    assert (asked.status_code, awaited(shop)[0]) == (200, 1999)
+    shop.browser.follow(shop.browser.confirm(asked))
+    assert awaited(shop)[0] == 1499
