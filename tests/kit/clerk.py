@@ -198,7 +198,9 @@ def _release(order, action, _facts):
 
 _COMMANDS = {
     ActionName.DISMISS: lambda order, action, _: c.DismissItem(order, item=action.item, note=NOTE),
-    ActionName.SETTLE: lambda order, action, _: c.SettleMoneyOwed(order, item=action.item, note=NOTE),
+    ActionName.SETTLE: lambda order, action, _: c.SettleMoneyOwed(
+        order, item=action.item, note=NOTE, confirm=action.stops_refund
+    ),
     ActionName.RELEASE_HOLD: _release,
     ActionName.CANCEL_ORDER: lambda order, *_: c.CancelOrder(order, reason="other"),
     ActionName.CHANGE_ADDRESS: lambda order, *_: c.ChangeAddress(order, address=replace(OSLO, street="Street 2")),

@@ -36,7 +36,9 @@ class Packers:
         """Report one unit of a random line as missing."""
         for parcel_order_id, name, parcel in self._parcels():
             if parcel_order_id == order_id and parcel.state == "picking" and name not in self._sent:
-                report = ReportShortPick(order_id, parcel=_number(name), lines=[(self._rng.randint(1, 3), 1)])
+                report = ReportShortPick(
+                    order_id, parcel=_number(name), lines=[(self._rng.randint(1, 3), 1)], confirm=True
+                )
                 self._world.users.execute(f"reports a short pick for {name}", report, PACKER)
 
     def _parcels(self) -> list[tuple[str, str, "Parcel"]]:

@@ -189,7 +189,7 @@ def test_the_sales_equal_the_price_after_corrections(history):
 
 
 @pytest.mark.parametrize(
-    ("amount", "days_later", "reference", "is_reversed", "warns"),
+    ("amount", "days_later", "reference", "is_reversed", "is_doubtful"),
     [
         (1000, 0, "INV 1", False, True),
         (1000, 0, "INV 1", True, False),
@@ -198,7 +198,7 @@ def test_the_sales_equal_the_price_after_corrections(history):
         (1000, 0, "INV 2", False, False),
     ],
 )
-def test_a_repeated_payment_is_recorded_with_a_warning(shop, amount, days_later, reference, is_reversed, warns):
+def test_a_repeated_payment_needs_confirmation(shop, amount, days_later, reference, is_reversed, is_doubtful):
     shop.order(CUPS, payment=None, **INVOICE)
     day = shop.clock.now.date()
     pay(shop, 1000, bank_date=day, bank_reference="INV 1")
@@ -206,13 +206,28 @@ def test_a_repeated_payment_is_recorded_with_a_warning(shop, amount, days_later,
     if is_reversed:
         shop.do(REVERSE)
     day += timedelta(days=days_later)
-    result = shop.do(c.CollectPayment(ORDER, how="elsewhere", amount=amount, bank_date=day, bank_reference=reference))
-    assert (result.applied, bool(result.notice)) == (True, warns)
+    shop.advance(30 * 86_400)
+    assert needs_confirmation(shop, amount=amount, bank_date=day, bank_reference=reference) == is_doubtful
 
 
-@pytest.mark.parametrize(("days_ago", "warns"), [(0, False), (11, False), (12, True), (700_000, True)])
-def test_a_bank_date_before_the_order_is_recorded_with_a_warning(shop, days_ago, warns):
+def needs_confirmation(shop, **details):
+    """Record a payment, and return whether that took a confirmation."""
+    try:
+        assert shop.do(c.CollectPayment(ORDER, how="elsewhere", **details)).applied
+    except c.ConfirmationRequired:
+        return shop.do(c.CollectPayment(ORDER, how="elsewhere", confirm=True, **details)).applied
+    return False
+
+
+def test_a_transfer_that_is_entered_again_as_an_excess_needs_confirmation(shop):
+    shop.order(CUPS, payment=None, **INVOICE)
+    amount = balance(shop.view(ORDER)).awaited
+    pay(shop, amount, bank_reference="INV 1")
+    assert needs_confirmation(shop, amount=amount, excess=amount, bank_reference="INV 1")
+
+
+@pytest.mark.parametrize(("days_ago", "is_doubtful"), [(0, False), (11, False), (12, True), (700_000, True)])
+def test_a_bank_date_before_the_order_needs_confirmation(shop, days_ago, is_doubtful):
     now = shop.clock.now
     shop.order(CUPS, payment=None, ordered_at=(now - timedelta(days=10)).isoformat(), **INVOICE)
-    result = shop.do(c.CollectPayment(ORDER, how="elsewhere", bank_date=now.date() - timedelta(days=days_ago)))
-    assert (result.applied, bool(result.notice)) == (True, warns)
+    assert needs_confirmation(shop, bank_date=now.date() - timedelta(days=days_ago)) == is_doubtful

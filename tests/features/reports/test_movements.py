@@ -35,5 +35,5 @@ def test_the_payment_for_goods_that_shipped_unpaid_has_its_bank_date():
         shop.order({"sku": "cup", "quantity": 1, "amount": 1000})
         shop.do(c.CancelOrder("o1"))
         shop.do(c.ShipParcel("o1", parcel=1, tracking="1Z999"))
-        shop.do(c.CollectPayment("o1", how="elsewhere", bank_date=date(2021, 1, 29)))
+        shop.do(c.CollectPayment("o1", how="elsewhere", bank_date=date(2021, 1, 29), confirm=True))
         assert movements(shop.store, "type payment_method bank_date") == [("receipt", "unspecified", "2021-01-29")]

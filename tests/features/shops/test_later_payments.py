@@ -482,7 +482,9 @@ def test_staff_still_check_an_attempt_that_the_gateway_refunds_partly_after_the_
 
 
 def test_a_transfer_that_pays_later_takes_a_bank_date_and_an_excess(shop, invoice):
-    shop.execute(c.CollectPayment, invoice, how="elsewhere", amount=3000, excess=21, bank_date=date(2025, 1, 31))
+    shop.execute(
+        c.CollectPayment, invoice, how="elsewhere", amount=3000, excess=21, bank_date=date(2025, 1, 31), confirm=True
+    )
     assert movements(shop.memory.store, "net bank_date") == [(3000, "2025-01-31")]
 
 

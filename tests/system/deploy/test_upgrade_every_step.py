@@ -254,7 +254,7 @@ def ship_from_the_store(new):
     await_that(lambda: sum(units["quantity"] for each in pick_list() for units in each["goods"]) == 5, within_s=90)
     for parcel in pick_list():
         lines = " ".join(f"--line {units['line']}:{units['quantity']}" for units in parcel["goods"])
-        new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines}")
+        new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines} --yes")
 
 
 def finish_the_work(new, orders, open_invoice):

@@ -157,7 +157,7 @@ def test_a_bank_reference_is_reported_on_request_and_exported_and_erased_with_th
         return row["bank_date"], row["bank_reference"]
 
     office.submit("o1", customer_id="c-1", **fields)
-    collect = "orderwright orders collect o1 --how elsewhere --amount 30.00 --bank-date 2021-01-29"
+    collect = "orderwright orders collect o1 --how elsewhere --amount 30.00 --yes --bank-date 2021-01-29"
     for key in ("--key first", "--key first", ""):
         office.shell.run(f"{collect} --bank-reference PAYER-0042 {key}")
     with pytest.raises(CommandRefused):

@@ -37,7 +37,7 @@ def test_manual_picking_charges_only_for_shipped_units(program: Program, simulat
         await_that(lambda: pick_list(program) == {3: {"TEA": 1}})
         program.call("orders", "cancel", "A-1", "--wait")
         await_that(lambda: pick_list(program) == {})
-        assert "not charged" in program.call("parcels", "shipped", "A-1", "--parcel", "3").err
+        assert "not charged" in program.call("parcels", "shipped", "A-1", "--parcel", "3", "--yes").err
         await_that(lambda: order(program)["outcome"] == "partially_delivered")
         await_that(lambda: "sent anyway" in {entry["check"] for entry in program.call("doctor", "--json").json()})
         assert program.call("orders", "parcel", "A-1", "3", "returned").code == 0

@@ -687,7 +687,7 @@ def test_a_pick_moves_only_after_staff_confirm_its_cancellation(team, has_shippe
     team.deploy(warehouses=warehouses(team.new))
     assert team.waits()
     if has_shipped:
-        team.run("parcels shipped A-1 --tracking T1")
+        team.run("parcels shipped A-1 --tracking T1 --yes")
     else:
         team.dismiss()
         assert keys(team.new, "requests") == []

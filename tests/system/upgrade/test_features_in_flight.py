@@ -157,7 +157,7 @@ def finish_the_work(new, shop, sales):
         assert new.orders_with("LabelStarted") & {"PRINT"} == set()
 
         new.run("attention dismiss SWAPPED check-1-1 --reason unpacked")
-        new.run("parcels shipped REPRICED --parcel 1")  # the box from before the edit; 0.3.0 planned a second one
+        new.run("parcels shipped REPRICED --parcel 1 --yes")  # the box from before the edit; 0.3.0 planned a second one
         new.run("shops sync main")
         new.run(f"orders release {sales['split']} --name shop-1")  # 0.3.0 could not read back the note that it wrote
         new.run("steps complete EXPORT erp --step-key EXPORT:step:erp:1")
@@ -173,7 +173,7 @@ def finish_the_work(new, shop, sales):
         new.run("projections wait --timeout 60")
         for parcel in new.query("parcels list"):
             lines = " ".join(f"--line {units['line']}:{units['quantity']}" for units in parcel["goods"])
-            new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines}")
+            new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines} --yes")
         new.run("orders parcel REPRICED 1 delivered")  # its label was refunded, so the carrier reports nothing
         new.await_event("OrderClosed", *ORDERS, "NEWER", *sales.values())
         checks = new.query("orders show REPRICED")["attention"]

@@ -217,7 +217,7 @@ def test_no_item_recommends_a_charge_after_an_erasure(operator):
     operator.work(skip=Step.HAND_OVER)
     operator.run("orders cancel o1 --reason other")
     operator.work()
-    operator.run("parcels shipped o1 --parcel 1")
+    operator.run("parcels shipped o1 --parcel 1 --yes")
     assert operator.items()[0].command.endswith("--how again")
     operator.run("customers erase c1 --reason asked --yes")
     [listed] = json.loads(operator.run("attention list --json").stdout)

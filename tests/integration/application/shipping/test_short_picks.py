@@ -17,6 +17,7 @@ def three_cups_to_pick(shop):
 
 
 def report(shop, quantity=1, key="", **options):
+    options.setdefault("confirm", "ShortPicked" not in shop.event_types("o1"))  # the first one empties a full shelf
     return shop.handler.execute(ReportShortPick("o1", lines={1: quantity}, **options), actor="ada", key=key)
 
 
@@ -39,7 +40,7 @@ def test_a_repeat_does_not_apply_to_the_replacement_parcel(shop):
     drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2)
     assert report(shop, 3).status == "duplicate"
     assert shop.stock().on_hand == 50
-    assert report(shop, 3, parcel=2).applied
+    assert report(shop, 3, parcel=2, confirm=True).applied
 
 
 def test_a_stock_adjustment_is_not_an_earlier_report(shop):

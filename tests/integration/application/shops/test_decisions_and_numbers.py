@@ -93,9 +93,9 @@ def test_the_order_page_does_not_offer_to_stop_a_refund_and_other_places_warn(co
     assert [button.title for button in buttons(item.actions)] == ["View order", "Stop the refund"]
     form = f"/settle/{order}?item={item.key}"
     assert "This form stops the refund" in staff.page(form).text
-    assert "Settling stops the refund" in staff.review(form, "/settle/", note="cash").text
+    assert "may be a mistake: settling stops the refund" in staff.review(form, "/settle/", note="cash").text
     assert "this stops the refund" in run(shop, f"orders show {order} -o table")
-    assert "stops the refund" in run(shop, f"attention settle {order} {item.key} --reason cash --dry-run")
+    assert "stops the refund" in run(shop, f"attention settle {order} {item.key} --reason cash --dry-run", code=3)
 
 
 def test_the_main_action_for_money_owed_opens_the_shop_that_must_refund_it(connect):

@@ -10,6 +10,7 @@ from orderwright import commands as c
 from orderwright.application.commands.result import refuse_doubts
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
+from orderwright.domain.process.core.jobs import Step
 from tests.integration.entrypoints.cli.shop_operator import operator  # noqa: F401 - a fixture
 from tests.kit.orders import order_document
 
@@ -28,7 +29,7 @@ def picking(operator):
     operator.run("stock receive north cup 500 --delivery d1")
     operator.shop.policy = Policy(sender="person")
     operator.place("o1")
-    operator.work()
+    operator.work(skip=Step.PICK)
     return operator
 
 
@@ -43,11 +44,10 @@ def refused(operator, line):
     return result.stderr
 
 
-def test_a_transfer_with_recorded_bank_details_needs_confirmation_even_with_a_new_key(operator, client):
-    line = {"sku": "cup", "quantity": 1, "amount": 4000}
-    document = order_document("o1", line)
-    total = 4000 + document.get("shipping", {}).get("amount", 0)
-    client.submit(document | {"settled": [{"by": "Invoice", "amount": total, "paid_later": True}]})
+def test_a_transfer_with_recorded_bank_details_needs_confirmation_even_with_a_new_key(operator, client, monkeypatch):
+    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 600)
+    invoice = {"by": "Invoice", "amount": 4000, "paid_later": True}
+    client.submit(order_document("o1", {"sku": "cup", "quantity": 1, "amount": 3501}, settled=[invoice]))
     today = datetime.now(UTC).date()
     payment = c.CollectPayment("o1", how="elsewhere", amount=2000, bank_date=today, bank_reference="INV 1")
     assert client.execute(payment, key="first").applied
@@ -90,7 +90,8 @@ def test_a_warehouse_reports_the_shipment_of_a_held_order_without_confirmation(p
 def test_the_option_that_skips_the_prompt_of_a_bulk_action_confirms_no_doubt(operator, monkeypatch):
     operator.place("o1")
     monkeypatch.setattr(c.SkipStep, "doubts", lambda *_: ["the step may be needed"])
-    assert "--yes" in operator.run("steps skip o1 erp --reason test --yes", code=3).stderr
+    result = operator.run("steps skip o1 erp --reason test --yes --json", code=3)
+    assert json.loads(result.stdout)["code"] == "confirmation_required"
 
 
 def test_a_reviewed_doubt_confirms_no_other():

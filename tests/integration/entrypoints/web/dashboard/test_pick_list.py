@@ -102,7 +102,7 @@ def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, ad
     assert listed(admin) == ["o2", "o1"], "the page is full although the projector lags"
     for order_id in ("o1", "o2"):
         shop.handler.execute(PackParcel(order_id, lines={1: 3, 2: 1}), actor="test")
-    shop.handler.execute(ReportShortPick("o1", lines={2: 1}), actor="test")
+    shop.handler.execute(ReportShortPick("o1", lines={2: 1}, confirm=True), actor="test")
     drive(shop, lambda: not shop.view("o1").fulfillments[1].outdated and is_picking(shop, "o1"), wake_ready_jobs=True)
     catch_up(database)
     assert [listed(admin, query) for query in ("sku=pot", "packed=yes", "packed=no")] == [["o2"], ["o2"], ["o1"]]

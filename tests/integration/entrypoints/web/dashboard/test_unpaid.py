@@ -160,12 +160,13 @@ def bank_columns(shop, query=""):
 
 def test_both_forms_store_bank_details_and_the_report_reveals_references_on_request(shop):
     shop.browser.submit("/order/o1", "/record-payment/", bank_date="2021-01-29", bank_reference="=INV 1")
-    fields = {"order:o3": "0-2499", "date:o3": "2021-01-28", "order:o/2": "0-2499", "reference:o/2": "INV 2"}
+    today = str(datetime.now(UTC).date())
+    fields = {"order:o3": "0-2499", "date:o3": today, "order:o/2": "0-2499", "reference:o/2": "INV 2"}
     shop.browser.submit(UNPAID, FORM, **fields)
     assert sorted(bank_columns(shop, "&reveal=1")) == [
         ("o/2", "", "INV 2"),
         ("o1", "2021-01-29", "'=INV 1"),
-        ("o3", "2021-01-28", ""),
+        ("o3", today, ""),
     ]
     assert "INV" not in str(bank_columns(shop))
     assert "INV 1" not in shop.browser.get("/order/o1").text
