@@ -36,7 +36,7 @@ class ConfirmationRequired(CommandRefused):
 
     code = "confirmation_required"
 
-    def __init__(self, reason: str, *, field: str | None = "confirm", doubt: str = "") -> None:
+    def __init__(self, reason: str, *, field: str | None = None, doubt: str = "") -> None:
         super().__init__(reason, field=field)
         self.doubt = doubt or reason
 
@@ -298,7 +298,7 @@ def refuse_doubts(doubts: Iterable[str], effect: Effect, reviewed: str = "") -> 
     if doubt and doubt != reviewed:
         summary = effect_text(effect, "x")
         outcome = Text(" (if confirmed: ", summary, ")") if summary else ""
-        raise ConfirmationRequired(Text(doubt, outcome), doubt=doubt)
+        raise ConfirmationRequired(Text(doubt, outcome), field="confirm", doubt=doubt)
 
 
 def require_effect(effect: Effect, expected: Effect | None) -> None:

@@ -206,7 +206,7 @@ def test_a_repeated_payment_needs_confirmation(shop, amount, days_later, referen
     if is_reversed:
         shop.do(REVERSE)
     day += timedelta(days=days_later)
-    shop.advance(30 * 86_400)
+    shop.advance(days=30)
     assert needs_confirmation(shop, amount=amount, bank_date=day, bank_reference=reference) == is_doubtful
 
 

@@ -225,7 +225,8 @@ def test_staff_list_print_and_ship_parcels(shop):
 
     for number, start in enumerate(["shipped WEB-2001", "shipped WEB-2001 --tracking", "short"]):
         shop.submit(f"W-{number}")
-        shop.run(WAREHOUSE.span(f"orderwright parcels {start}").replace("WEB-2001", f"W-{number}"))
+        command = WAREHOUSE.span(f"orderwright parcels {start}").replace("WEB-2001", f"W-{number}")
+        shop.run(f"{command} --yes" if start == "short" else command)  # the records show a full shelf
     assert shop.order("W-0").outcome == "delivered"
     assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA1"
     shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --correct").replace("WEB-2001", "W-1"))
