@@ -276,7 +276,8 @@ class Stock(PublicModel):
     untracked_warehouses: tuple[str, ...] = ()
     """The warehouses that supply the SKU from stock that is not tracked. `available` does not include them."""
     next_available_on: date | None = None
-    """If `available` is 0, the first day on which an incoming delivery leaves a unit for a new order."""
+    """If `available` is 0, the first day on which an incoming delivery leaves a unit for a new order. None
+    if that order would expire first, after `backorder_wait_s`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

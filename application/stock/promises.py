@@ -55,7 +55,7 @@ class PromiseQuery:
         for units in as_ordered(view.placed.bundles, [item.units for item in order.backorders if item.units.quantity]):
             number = lines[units.line].bundle or units.line
             day = days.get(number)
-            is_too_late = day is not None and day >= expires_at.astimezone(rules.zone).date()
+            is_too_late = day is not None and day >= self.rules.expiry_day(order.short_since)
             is_overdue = day is None and number in days_with_overdue
             waiting[units.line] = WaitingLine(units.quantity, day, expires_at, is_too_late, is_overdue)
         return waiting

@@ -33,6 +33,10 @@ class PromiseRules(Struct, frozen=True, kw_only=True):
     backorder_wait: timedelta = timedelta(days=30)
     zone: tzinfo = UTC
 
+    def expiry_day(self, short_since: datetime) -> date:
+        """Return the day on which a backorder is cancelled. A delivery on that day or later is too late for it."""
+        return (short_since + self.backorder_wait).astimezone(self.zone).date()
+
 
 class Arrival(NamedTuple):
     """The outstanding units of a delivery that has a date."""
@@ -114,7 +118,7 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 
     only_home = rules.has_warehouse_rule or placed.service is Service.PICK_UP
     days = _days_by_line(order, placed, demands, only_home=only_home)
-    deadline = (order.short_since + rules.backorder_wait).astimezone(rules.zone).date()
+    deadline = rules.expiry_day(order.short_since)
     last = max(days.values())
     return Promise(
         lines={line: day for line, day in days.items() if _ON_HAND < day < deadline},
@@ -124,7 +128,10 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 
 
 def next_available(needed: Mapping[str, int], supplies: Supplies, rules: PromiseRules, now: datetime) -> date | None:
-    """Return when a delivery first leaves these units, by SKU, for a new order. One warehouse must have them all."""
+    """Return when a delivery first leaves these units, by SKU, for a new order, unless it would expire first.
+
+    One warehouse must have them all.
+    """
     current = _usable_supplies(supplies, needed, rules, now)
     demands = [
         _Demand(current[sku], {warehouse: supply.queued for warehouse, supply in current[sku].items()}, units)
@@ -132,7 +139,7 @@ def next_available(needed: Mapping[str, int], supplies: Supplies, rules: Promise
     ]
     is_bundle = sum(needed.values()) > 1
     day = _first_day(demands, _warehouses(demands) if is_bundle else [None])
-    return day if _ON_HAND < day < _NEVER else None
+    return day if _ON_HAND < day < rules.expiry_day(now) else None
 
 
 _ON_HAND = date.min  # the day of units that are already in stock

@@ -21,6 +21,8 @@ def supply(*arrivals, unallocated=0, **queued):
         ({"cup": 1}, {"cup": {"north": supply((3, 1), (5, 1))}}, 3),
         ({"cup": 1}, {"cup": {"north": supply((0, 1))}}, 0),
         ({"cup": 1}, {"cup": {"north": supply((-1, 1))}}, None),
+        ({"cup": 1}, {"cup": {"north": supply((29, 1))}}, 29),
+        ({"cup": 1}, {"cup": {"north": supply((30, 1))}}, None),
         ({"cup": 1}, {"cup": {"north": supply((3, 1), unallocated=1)}}, None),
         ({"cup": 1}, {"cup": {"north": supply((3, 1), (5, 1), flexible=1)}}, 5),
         ({"cup": 1}, {"cup": {"north": supply(flexible=1), "south": supply((3, 1), (5, 1))}}, 5),

@@ -245,6 +245,14 @@ def test_backorders_reduce_the_available_stock_but_not_below_zero(client, shop, 
     assert client.call("list_stock").items == stock.warehouses
 
 
+def test_a_new_order_is_offered_no_date_after_its_expiry(client, database):
+    day = datetime.now(UTC).date() + timedelta(days=46)
+    client.execute(commands.ExpectStock("MAIN", "cup", 5, delivery="PO 1", date=day))
+    catch_up(database)
+    stock = client.get_stock("cup")
+    assert (stock.warehouses[0].incoming, stock.next_available_on) == (5, None)
+
+
 def test_incoming_stock_gives_dates_to_backorders_and_to_new_orders(client, shop, database):
     soon, later = (datetime.now(UTC).date() + timedelta(days=days) for days in (3, 9))
     client.set_bundle("set", [BundleComponent(sku="cup", quantity=2), BundleComponent(sku="pot", quantity=1)])
