@@ -34,7 +34,6 @@ def measure(deployment: Deployment) -> dict[str, float]:
             "ORDERWRIGHT_STRIPE_SECRET_KEY": SECRET_KEY,
             "ORDERWRIGHT_STRIPE_URL": stripe.url,
             "ORDERWRIGHT_STRIPE_WEBHOOK_SECRET": WEBHOOK_SECRET,
-            "ORDERWRIGHT_RESERVE_PAID_PREORDERS": "true",
         }
         with deploy(replace(deployment, environment=environment, processes=ONE_PROCESS)) as pipeline:
             webhooks = WebhookSender(stripe, api_port(pipeline))

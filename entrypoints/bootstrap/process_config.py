@@ -138,7 +138,6 @@ def policy(settings: Settings) -> Policy:
         duty_paid_countries=() if isinstance(duty_paid, bool) else duty_paid,
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
-        reserve_paid_preorders=settings.reserve_paid_preorders,
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
         payment_answer=timedelta(seconds=settings.payment_update_timeout_s),

@@ -109,7 +109,6 @@ def init(
 
     values = {name: secrets.token_urlsafe(32) for name in KEYS} | _given_values(cli)
     values["show_personal_data"] = True
-    values["reserve_paid_preorders"] = True
     values["auto_approve_returns"] = True
     values["optional_emails"] = ["delayed", "return_requested"]
     if sys.stdin.isatty():

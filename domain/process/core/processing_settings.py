@@ -39,8 +39,6 @@ class Policy(Struct, frozen=True, kw_only=True):
     """How long a backorder waits until it is cancelled."""
     consolidation_window: timedelta = timedelta(0)
     """How long a backordered order waits for its other SKUs after one SKU is restocked."""
-    reserve_paid_preorders: bool = False
-    """Whether a paid preorder reserves its stock from its order date."""
     payment_answer: timedelta = timedelta(days=3)
     """How long the customer has to replace a declined payment, make a transfer or pay for an edit."""
     key_window: timedelta = timedelta(hours=24)

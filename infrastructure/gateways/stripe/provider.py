@@ -114,7 +114,6 @@ STRIPE: ProviderDescription = ProviderDescription(
     webhooks=_webhook_source,
     listing=lambda gateway: gateway.listing,
     missing=_missing,
-    initial_settings={"stripe_multicapture": False},
     account=_account,
     is_live=_is_live,
     is_test=lambda settings: settings.stripe_secret_key is not None and not _is_live(settings),

@@ -216,7 +216,6 @@ def test_an_order_whose_labelled_parcel_waits_for_written_off_units_shows_their_
 
 
 def test_the_status_of_a_paid_preorder_names_its_reservation(shop):
-    shop.restart(reserve_paid_preorders=True)
     now = shop.store.now()
     paid = (SettledElsewhere(by="PayPal", amount=4499),)
     shop.submit(placed_at=now, not_before=now + timedelta(days=12), settled=paid, payment_token="")

@@ -44,7 +44,6 @@ def money(shop, order_id="o1"):
 
 @pytest.mark.parametrize("waits", [False, True])
 def test_a_preorder_on_invoice_reserves_its_stock_once_it_is_paid(shop, waits):
-    shop.restart(reserve_paid_preorders=True)
     now = shop.store.now()
     order(shop, INVOICE, placed_at=now, not_before=now + timedelta(days=12), wait_for_payment=waits)
     assert shop.stock("pot").available() == 5

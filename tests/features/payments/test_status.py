@@ -86,10 +86,11 @@ def test_a_repayment_changes_the_status_and_the_balance_but_not_the_amounts_of_t
 
 def test_a_repayment_does_not_advance_the_stage_of_a_preorder(shop):
     shop.submit(settled=PAYPAL, not_before=shop.store.now().replace(year=2100, day=1))
+    assert order(shop).status == "authorized"
     shop.do(c.CancelOrder("o1", lines={2: 1}))
     shop.do(c.SettleMoneyOwed("o1", item="outside-3000", note="refunded in PayPal"))
     assert order(shop).payment_status == "partially_refunded"
-    assert order(shop).status == "approved"
+    assert order(shop).status == "authorized"
 
 
 def is_consistent(status, money):

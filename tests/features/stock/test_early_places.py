@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
+from orderwright.domain.process.payments import timing
 from tests.kit.orders import CUPS, POT
 from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.shop import Shop
@@ -19,7 +20,6 @@ EVERYTHING = {1: 3, 2: 1}
 def store():
     """A shop with the goods of one example order."""
     with closing(Shop()) as shop:
-        shop.restart(reserve_paid_preorders=True)
         shop.fill(cup=3, pot=1)
         yield shop
         assert shop.violations() == []
@@ -68,11 +68,9 @@ def test_the_replacement_of_a_cancelled_replacement_keeps_the_place(store):
     assert store.parcels("o1-R1-R1") == [("north", EVERYTHING)]
 
 
-@pytest.mark.parametrize(
-    ("kind", "setting", "is_reserved"), [("prepaid", True, True), ("prepaid", False, False), ("checkout", True, False)]
-)
-def test_only_a_paid_preorder_keeps_its_units_and_only_with_the_setting(kind, setting, is_reserved):
-    with closing(Shop(replace(STRIPE, sender="person", reserve_paid_preorders=setting))) as shop:
+@pytest.mark.parametrize(("kind", "is_reserved"), [("prepaid", True), ("checkout", False)])
+def test_only_a_paid_preorder_keeps_its_units(kind, is_reserved):
+    with closing(Shop(replace(STRIPE, sender="person"))) as shop:
         shop.fill(cup=3, pot=1)
         preorder(shop, payment_token=shop.token(kind))
         assert shop.stock("pot").available() == (0 if is_reserved else 1)
@@ -81,6 +79,20 @@ def test_only_a_paid_preorder_keeps_its_units_and_only_with_the_setting(kind, se
         assert shop.parcels() == []
         shop.advance(days=10)
         assert shop.parcels("o1" if is_reserved else "newer") == [("north", EVERYTHING)]
+
+
+@pytest.mark.parametrize("is_released_again", [False, True])
+def test_a_preorder_that_an_older_release_did_not_reserve_keeps_its_date(store, monkeypatch, is_released_again):
+    with monkeypatch.context() as older_release:
+        older_release.setattr(timing, "_reserves_once_paid", lambda _: False)
+        paid_preorder(store)
+    store.advance(days=1)
+    if is_released_again:
+        store.do(c.HoldOrder("o1"))
+        store.release()
+    assert (store.stock("pot").available(), store.parcels()) == (0 if is_released_again else 1, [])
+    store.advance(days=11)
+    assert store.parcels("o1") == [("north", EVERYTHING)]
 
 
 def test_a_preorder_without_stock_neither_expires_nor_ships_early(store):

@@ -86,7 +86,6 @@ class FakeProviders:
             "ORDERWRIGHT_PAYMENT_SERVICE": "stripe",
             "ORDERWRIGHT_STRIPE_SECRET_KEY": SECRET_KEY,
             "ORDERWRIGHT_STRIPE_URL": self.stripe.url,
-            "ORDERWRIGHT_STRIPE_MULTICAPTURE": "false",  # as `init` writes it
             "ORDERWRIGHT_STRIPE_WEBHOOK_SECRET": WEBHOOK_SECRET,
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://{quote(USER)}@127.0.0.1:{self.mail.port}",
             "ORDERWRIGHT_MAIL_PASSWORD": PASSWORD,

@@ -90,7 +90,7 @@ def test_a_new_server_ships_its_first_order(tmp_path):
         assert "Blue cup" in shell(f"curl --fail -sS --location {link}")
         await_that(lambda: captured(sandbox, payment) == 2480, within_s=30, interval_s=0.3)
         report = shell(GUIDE.span(f"{ORDERWRIGHT} services check payment"))
-        assert report.rstrip().endswith("your checkout must not request it"), "init has turned multicapture off"
+        assert report.rstrip().endswith("your checkout must not request it"), "multicapture is off by default"
         shell(GUIDE.span(f"{ORDERWRIGHT} reconcile"))
         shell("systemctl start orderwright-reconcile")
         assert shell("curl -sS -o /dev/null -w '%{http_code}' https://orders.shop.example/sign-in") == "404"

@@ -75,7 +75,7 @@ def is_declared():
 
 @pytest.fixture
 def orderwright_settings(declare, example, adapter, is_declared):
-    return declare(example.PROVIDER if is_declared else lambda: adapter) | {"reserve_paid_preorders": True}
+    return declare(example.PROVIDER if is_declared else lambda: adapter)
 
 
 @pytest.fixture

@@ -64,7 +64,6 @@ def test_flags_become_a_settings_file_and_secrets_become_private_files(program, 
     assert settings.stripe_secret_key.get_secret_value() == "sk_test_hunter2"
     assert settings.ship_from["A.1"].model_dump(mode="json", exclude_unset=True) == sender
     assert "\nshow_personal_data = true\n" in path.read_text()
-    assert "\nreserve_paid_preorders = true\n" in path.read_text()
     assert (settings.auto_approve_returns, settings.optional_emails) == (True, ("delayed", "return_requested"))
     master_key = settings.master_key.get_secret_value()
     assert len(master_key) >= 32
