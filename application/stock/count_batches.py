@@ -6,7 +6,7 @@ from datetime import timedelta
 from functools import partial
 
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.result import CommandResult
+from orderwright.application.commands.result import CommandResult, Effect, refuse_doubts
 from orderwright.application.commands.stock_changes import needs_orders
 from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
 from orderwright.application.commands.stock_handler import StockHandler
@@ -29,8 +29,8 @@ class CountedSku:
     recorded: int = 0  # the units on hand at the time of the count, according to the records
     difference: int = 0
     notice: str = ""
-    has_warning: bool = False
-    unscanned: int = 0  # see `Assessment`
+    has_remark: bool = False  # see `Assessment`
+    doubt: str = ""  # why it needs confirmation, even if it has it
     is_repeat: bool = False  # the count is already recorded
     is_recorded: bool = False  # this run has recorded it
     affects_parcels: bool = False  # its write-off may change orders, so it needs its own transaction
@@ -129,12 +129,14 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, boo
         assessment = history.assess(count)
         sku.recorded = assessment.comparison.recorded
         sku.difference = assessment.comparison.difference
-        sku.unscanned = assessment.unscanned
-        plan = assessment.confirmed_plan()
+        plan = assessment.plan
+        sku.doubt = plan.doubt
+        if not count.confirm:
+            refuse_doubts([plan.doubt], Effect())
     except CommandRefused as refusal:
         return replace(sku, refusal=refusal.with_traceback(None))
     sku.notice = plan.notice
-    sku.has_warning = assessment.has_warning
+    sku.has_remark = assessment.has_remark
     sku.affects_parcels = needs_orders(plan, book)
     sku.is_repeat = not plan.changes
     return sku

@@ -98,10 +98,11 @@ class CountFile:
             naming = naming_advice(self.path, self.names.columns(SKU, COUNT))
             advice = "remove it" if layout else f"if this is WooCommerce's export, {naming}"
             raise CommandRefused(f"--add-reserved is only for exports that omit the units of open orders; {advice}")
-        if excludes_reserved and isinstance(self.path, MemoryFile):  # the dashboard cannot add those units
-            raise CommandRefused("this export omits the units of open orders, so it is not a count of the shelves")
         if self.reserved is None and excludes_reserved:
-            self.warnings.append("warning: the export omits the units of open orders; --add-reserved SHOP adds them")
+            raise CommandRefused(
+                "this export omits the units of open orders, so it is not a count of the shelves; add them with "
+                "`stock count --add-reserved SHOP`, or put the units on hand in a file with the columns sku and quantity"
+            )
         if layout is None:
             if self.locations:
                 raise CommandRefused("--location selects rows only in an export of Shopify or Odoo")

@@ -12,7 +12,6 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.stock.counts import Comparison, compare
 from orderwright.domain.stock.transfers import count_notice
@@ -22,6 +21,7 @@ from orderwright.domain.values import by_sku
 
 MAX_AGE = timedelta(days=31)
 MAX_CLOCK_SKEW = timedelta(minutes=1)
+UNDATED_AGE = timedelta(days=1)  # how old a count without a time may be
 REASON = "count"
 
 
@@ -38,8 +38,9 @@ class CountStock(StockQuantityCommand):
         at: When they were counted, with a time zone and at most 31 days ago. The default is now.
         packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
             recorded as packed. If false, the units of those parcels are added to the count. Units that staff picked
-            without recording it are not added, and the result's notice names them.
-        confirm: Apply the count even if the change is unusually large, or if a later adjustment may already cover it.
+            without recording it are not added.
+        confirm: Apply the count even if the change is unusually large, or if known movements could explain it: units on
+            the pick list, an expected delivery, a later booking or, without `at`, the last day's shipments.
     """
 
     operation = "count"
@@ -57,7 +58,11 @@ class CountStock(StockQuantityCommand):
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
         history = CountHistory(commands, context)
-        return [history.assess(command).confirmed_plan() for command in commands]
+        return [history.assess(command).plan for command in commands]
+
+    def is_dated(self) -> bool:
+        """Return whether the caller has said when the units were counted."""
+        return self.at is not None
 
     def conflict(self, earlier: stocks.StockCounted) -> str:
         if self.repeats(earlier, self.at or earlier.counted_at):
@@ -74,41 +79,30 @@ class CountStock(StockQuantityCommand):
 
 
 class Assessment(NamedTuple):
-    command: CountStock
     comparison: Comparison
     plan: StockPlan
-    has_warning: bool = False
-    unscanned: int = 0  # the units on the pick list that a count without picked units could not add
-
-    def confirmed_plan(self) -> StockPlan:
-        doubt = self.comparison.doubt()
-        if doubt and not self.command.confirm:
-            raise CommandRefused(
-                f"{doubt}; check the count, then confirm it", field="confirm", code="confirmation_required"
-            )
-        return self.plan
+    has_remark: bool = False  # the notice says more than how the stock changes
 
 
 class CountHistory:
     """What happened to the counted SKUs since they were counted, and to the parcels that contained them."""
 
     def __init__(self, counts: Sequence[CountStock], context: StockContext) -> None:
-        """Read the stock events since each count, and the parcels whose packed units a count may have missed."""
+        """Read the stock events since each count, and the parcels whose units a count may have missed."""
         self._context = context
         self._bundles = context.new_bundles(counts)
         self._parents = context.parents(counts)
         store = context.store
         oldest = context.now - MAX_AGE
-        times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
+        current = [count for count in counts if context.stock.version(count.stream()) and self._at(count) >= oldest]
+        times = {
+            count.stream(): self._at(count) if count.is_dated() else self._at(count) - UNDATED_AGE for count in current
+        }
         self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
-        may_miss_parcels = [count for count in counts if not count.packed_included]
-        released_since = {}  # units that a parcel released in the month before a count may still be in its box
-        for count in may_miss_parcels:
-            counted_at = count.at or context.now
-            if context.stock.version(count.stream()) and counted_at >= oldest:
-                released_since[count.stream()] = counted_at - MAX_AGE
+        # Units that a parcel released in the month before a count may still be in its box.
+        released_since = {count.stream(): self._at(count) - MAX_AGE for count in current if not count.packed_included}
         self._released = store.stock.released_parcels(released_since) if released_since else {}
-        streams = {_parcel_stream(name): 0 for count in may_miss_parcels for name in self._parcel_ids(count)}
+        streams = {_parcel_stream(name): 0 for count in current for name in self._parcel_ids(count)}
         self._parcel_events = _by_stream(store.read(streams) if streams else ())
 
     def assess(self, count: CountStock) -> Assessment:
@@ -120,12 +114,12 @@ class CountHistory:
             count.refuse_variation(self._parents)
         at = self._counted_at(count)
         stock = context.stock[stream]
-        recent = self._events(count)
+        recent = self._events(count, since=count.at) if count.at else []
         packed = 0 if count.packed_included else self._packed_units(count, at)
         comparison = compare(count.quantity + packed, at, stock.on_hand, [(r.event, r.recorded_at) for r in recent])
         earlier = [row.event for row in recent if isinstance(row.event, stocks.StockCounted)]
         if earlier and count.repeats(earlier[-1], at) and not comparison.difference:
-            return Assessment(count, comparison, StockPlan(notice="this count is already recorded"))
+            return Assessment(comparison, StockPlan(notice="this count is already recorded"))
         counted = stocks.StockCounted(
             quantity=count.quantity,
             packed_included=count.packed_included,
@@ -136,51 +130,51 @@ class CountHistory:
             at=context.now,
         )
         adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
-        warnings = _warnings(comparison, stock, is_new=not context.stock.version(stream))
-        unscanned = self._unscanned_units(count, at) if count.packed_included is False else 0
-        if unscanned:
-            warnings.append(
-                f"the count does not include {format_count(unscanned, 'unit')} on the pick list that nobody scanned "
-                "as packed, so add those that staff had picked and count again"
-            )
-        printed = self._unscanned_units(count, at, only_printed=True) if count.packed_included is None else 0
-        if printed:
-            warnings.append(
-                f"printed parcels have {format_count(printed, 'unit')}, so if the count leaves out any that staff had "
-                "picked, add those and count again"
-            )
+        remarks = [] if context.stock.version(stream) else ["the SKU is new at this warehouse"]
         changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
         if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
             changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
-            warnings.append(count_notice(count.sku, count.warehouse))
+            remarks.append(count_notice(count.sku, count.warehouse))
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
-            notice="; ".join([_explain(comparison, packed, stock), *warnings]),
+            notice="; ".join([_explain(comparison, packed, stock), *remarks]),
+            doubt=comparison.doubt(
+                on_pick_list=self._units_on_pick_list(count, at),
+                expected=sorted(stock.incoming),
+                shipped=0
+                if count.is_dated()
+                else sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE)),
+            ),
             based_on={stream: context.stock.version(stream)},
             counted_parcels={
                 name for name in stock.allocations if count.packed_included or self._parcel_at(name, context.now).packed
             },
         )
-        return Assessment(count, comparison, plan, bool(warnings), unscanned)
+        return Assessment(comparison, plan, bool(remarks))
+
+    def _at(self, count: CountStock) -> datetime:
+        return min(count.at or self._context.now, self._context.now)
 
     def _counted_at(self, count: CountStock) -> datetime:
         now = self._context.now
         if count.at and not now - MAX_AGE <= count.at <= now + MAX_CLOCK_SKEW:
             problem = "in the future" if count.at > now else f"more than {MAX_AGE.days} days ago"
             raise CommandRefused(Text(count.at, f" is {problem}"), field="at")
-        return min(count.at or now, now)
+        return self._at(count)
 
-    def _events(self, count: CountStock) -> list[RecordedEvent]:
-        """Return the SKU's events since the count, except those that are newer than the loaded stock levels."""
+    def _events(self, count: CountStock, since: datetime) -> list[RecordedEvent]:
+        """Return the SKU's recent events, except those that are newer than the loaded stock levels."""
         version = self._context.stock.version(count.stream())
-        return [row for row in self._recent.get(count.stream(), ()) if row.version <= version]
+        rows = self._recent.get(count.stream(), ())
+        return [row for row in rows if row.version <= version and row.recorded_at >= since]
+
+    def _shipments(self, count: CountStock, since: datetime) -> list[stocks.StockShipped]:
+        return [row.event for row in self._events(count, since) if isinstance(row.event, stocks.StockShipped)]
 
     def _parcel_ids(self, count: CountStock) -> set[str]:
         """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
-        shipped = {
-            row.event.fulfillment_id for row in self._events(count) if isinstance(row.event, stocks.StockShipped)
-        }
+        shipped = {event.fulfillment_id for event in self._shipments(count, self._at(count))}
         return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
     def _parcel_at(self, name: str, at: datetime) -> fulfillments.Fulfillment:
@@ -199,14 +193,18 @@ class CountHistory:
             )
         return units
 
-    def _unscanned_units(self, count: CountStock, at: datetime, *, only_printed: bool = False) -> int:
-        """Return the units that were on the pick list at `at`, and that staff may have picked without recording it."""
+    def _units_on_pick_list(self, count: CountStock, at: datetime) -> int:
+        """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
+
+        A count that includes the packed parcels still misses one that has left without a report.
+        """
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if parcel.picking and parcel.may_be_packed() and (parcel.printouts or not only_printed):
-                units += max(0, by_sku(parcel.units).get(sku, 0) - by_sku(parcel.packed).get(sku, 0))
+            if parcel.picking and not parcel.has_left():
+                added = 0 if count.packed_included else by_sku(parcel.packed).get(sku, 0)
+                units += max(0, by_sku(parcel.units).get(sku, 0) - added)
         return units
 
 
@@ -216,14 +214,6 @@ def _explain(comparison: Comparison, packed: int, stock: stocks.Stock) -> str:
         parts.append(f"since the count: {', '.join(since)}")
     change = f"changes from {stock.on_hand} to" if comparison.difference else "stays at"
     return f"the stock on hand {change} {comparison.on_hand()}" + (f" ({'; '.join(parts)})" if parts else "")
-
-
-def _warnings(comparison: Comparison, stock: stocks.Stock, *, is_new: bool) -> list[str]:
-    warnings = [comparison.doubt(), "the SKU is new at this warehouse" if is_new else ""]
-    if comparison.difference > 0 and stock.incoming:
-        names = ", ".join(sorted(stock.incoming)[:3])
-        warnings.append(f"if the count includes units of delivery {names}, receiving them would add them again")
-    return list(filter(None, warnings))
 
 
 def _parcel_stream(fulfillment_id: str) -> str:

@@ -2,15 +2,19 @@
 
 The difference is the counted quantity less the quantity that was on hand then. Booking only this difference keeps the
 shipments and receipts since the count.
+
+Goods move before or after their movement is recorded, so a count can see a movement that is also booked separately. A
+count therefore needs confirmation if a known movement could explain any part of its difference.
 """
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from msgspec import Struct
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.stock.events import (
     StockAdjusted,
     StockCounted,
@@ -44,17 +48,33 @@ class Comparison(Struct, frozen=True, kw_only=True):
         """Return the quantity on hand once the difference is booked."""
         return self.recorded + self.difference + self.since.total()
 
-    def doubt(self) -> str:
-        """Return why a person must confirm the count, or an empty string."""
+    def doubt(self, *, on_pick_list: int = 0, expected: Sequence[str] = (), shipped: int = 0) -> str:
+        """Return why a person must confirm the count, or an empty string.
+
+        `on_pick_list` units may have been off the shelf, the `expected` deliveries may have arrived, and `shipped` units
+        may have left after a count whose time is unknown.
+        """
         counted = self.recorded + self.difference
         limit = LARGE_FIRST_STOCK
         if self.recorded:
             limit = max(self.recorded + LARGE_GAIN, self.recorded * LARGE_GAIN_FACTOR)
-        if counted >= limit or is_large_loss(-self.difference, self.recorded):
-            return f"the change from {self.recorded} to {counted} is unusually large"
-        if self.difference * self.since["adjusted"] > 0:  # both are gains, or both are losses
-            return f"an adjustment of {self.since['adjusted']:+} after the count may already cover this difference"
-        return ""
+        is_large = counted >= limit or is_large_loss(-self.difference, self.recorded)
+        reasons = ["is unusually large"] if is_large and self.difference else []
+        causes = [
+            f"the {format_count(abs(units), 'unit')} {kind} after the count (count again)"
+            for kind, units in self.since.items()
+            if kind != "shipped" and units * self.difference > 0  # both are gains, or both are losses
+        ]
+        if self.difference < 0 and on_pick_list:
+            units = format_count(on_pick_list, "unit")
+            causes.append(f"the {units} on the pick list (count those that were picked, and report those that left)")
+        if self.difference > 0 and expected:
+            causes.append(f"the expected delivery {', '.join(expected[:3])} (receive it first)")
+        if self.difference > 0 and shipped:
+            causes.append(f"the {format_count(shipped, 'unit')} shipped in the last day (give the time of the count)")
+        if causes:
+            reasons.append(f"may be due to {' or '.join(causes)}")
+        return f"the change from {self.recorded} to {counted} {', and '.join(reasons)}" if reasons else ""
 
 
 def is_large_loss(lost: int, recorded: int) -> bool:

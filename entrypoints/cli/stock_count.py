@@ -12,7 +12,6 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.stock_csv import StockRow, describe_sums, merge_rows
 from orderwright.application.time_input import is_age, parse_time_of_day
-from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock
@@ -27,7 +26,10 @@ if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.stock.count_batches import CountedSku
 
-_OPTIONS = {"confirm": " with --yes", "packed_included": " with --packed included or --packed excluded"}
+_OPTIONS = {
+    "confirm": "; pass --yes to apply it anyway",
+    "packed_included": " with --packed included or --packed excluded",
+}
 
 
 @command(app, "count", options=WRITE_OPTIONS)
@@ -74,11 +76,12 @@ def count(  # noqa: PLR0913 - one parameter per option
 
     A file needs --key, or --at with a date, so that a rerun changes nothing. A SKU that it does not list keeps its
     stock. Rows for the same SKU are summed, except at one location of a shop's export, where the SKU is skipped. So is
-    a SKU whose quantity is empty, negative or a word. The command then exits with code 4. It also skips the rows
-    without a SKU. It lists the first skipped rows, and with --dry-run all of them.
+    a SKU whose quantity is empty, negative or a word, or whose change needs confirmation. The command then exits with
+    code 4. It also skips the rows without a SKU. It lists the first skipped rows, and with --dry-run all of them.
 
     To enter the number of units lost or found instead of the total, use `stock adjust`.
     """
+    from orderwright.application.commands.result import ConfirmationRequired
     from orderwright.application.stock.count_batches import CountRun
     from orderwright.application.stock.count_stock import CountStock
 
@@ -112,8 +115,7 @@ def count(  # noqa: PLR0913 - one parameter per option
     included = None if packed is None else packed == "included"
     if picked is not None:
         included = True
-    # A preview of one SKU shows its effect even if the change needs confirmation.
-    create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (cli.dry_run and not file))
+    create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes)
     counts = [create(row.warehouse, decode_id(row.sku), row.units + (picked or 0)) for row in rows]
     with cli.runtime() as runtime:
         stock.check_warehouses(cli, runtime, rows, strict=True)
@@ -122,9 +124,8 @@ def count(  # noqa: PLR0913 - one parameter per option
             run.review(counts, show)
         if (doubt := run.doubt()) and not yes:
             if not cli.dry_run:
-                raise CommandRefused(
-                    f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes",
-                    code="confirmation_required",
+                raise ConfirmationRequired(
+                    f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes"
                 )
             cli.echo(f"warning: {doubt}, so they need --yes")
         with progress("SKUs recorded") as show:
@@ -176,12 +177,12 @@ def _result(sku: "CountedSku") -> "CommandResult":
 
 
 def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]") -> None:
-    """Print every SKU that was skipped, takes units from orders or may lack picked units. A dry run prints all changes."""
+    """Print every SKU that was skipped or takes units from orders. A dry run prints all changes."""
     others = 0
     for row, sku in zip(rows, skus, strict=True):
         cli.outcome(sku.refusal or _result(sku), row=row.location or None)
-        is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_warning))
-        is_urgent = sku.refusal or sku.losing_orders or sku.unscanned
+        is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_remark))
+        is_urgent = sku.refusal or sku.losing_orders
         if is_urgent or (is_notable and (cli.dry_run or (others := others + 1) <= MAX_MESSAGES)):
             prefix = f"{row.location}: " if row.location else "dry run: " if cli.dry_run else ""
             cli.echo(f"{prefix}{sku.command.sku} at {row.warehouse}: {_describe(sku)}")

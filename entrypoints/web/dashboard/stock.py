@@ -13,16 +13,13 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.commands.stock_command import StockCommand
 from orderwright.application.projections.query_interface import DeliveryRow, StockRow
 from orderwright.application.stock.commands import AdjustStock, ReceiveStock
-from orderwright.application.stock.count_batches import CountRun
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import (
-    idempotency_key,
     parse_id,
     required_number,
     required_reason,
@@ -122,7 +119,8 @@ def count(context: RequestContext) -> ViewResult:
     form = context.request.form
     at = _count_time(context)
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
-    create = partial(CountStock, at=at, packed_included=included, confirm="confirm" in form)
+    kind = CountStock if form.get("at", "").strip() else _UndatedCount
+    create = partial(kind, at=at, packed_included=included, confirm="confirm" in form)
     time = formatting.time(context.runtime.settings.zone, at)
     has_picked = bool(form.get("picked", "").strip())
     if stock_lines.has_lines(context):
@@ -139,8 +137,6 @@ def count(context: RequestContext) -> ViewResult:
         picked = required_number(context.request, "picked", minimum=0, maximum=MAX_QUANTITY)
         details.append(f"You counted {command.quantity}, and {picked} more were picked or packed for orders.")
         command = replace(command, quantity=command.quantity + picked, packed_included=True)
-    elif included is False:
-        _require_scanned_parcels(context, command)
     return confirm_command(
         context,
         command,
@@ -210,16 +206,11 @@ def _warehouse_warning(context: RequestContext, command: StockCommand) -> str:
     return f" {command.warehouse} is not a configured warehouse, so no order ships from it."
 
 
-def _require_scanned_parcels(context: RequestContext, command: CountStock) -> None:
-    """Ask for the number of picked units, unless staff have scanned every parcel that could contain them."""
-    run = CountRun(context.runtime.handler(), context.user.actor, idempotency_key(context.request))
-    run.review([command], lambda *_: None)
-    if unscanned := run.skus[0].unscanned:
-        raise CommandRefused(
-            f"the pick list has {format_count(unscanned, 'unit')} that nobody scanned as packed; enter all picked or "
-            "packed units that you left out",
-            field="picked",
-        )
+class _UndatedCount(CountStock):
+    """A count for which staff entered no time. Its `at` is only that of the first preview."""
+
+    def is_dated(self) -> bool:
+        return False
 
 
 def _count_time(context: RequestContext) -> datetime:

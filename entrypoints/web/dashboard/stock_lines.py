@@ -15,7 +15,7 @@ from typing import cast
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.result import SUMMARY_LINES, EffectChanged
+from orderwright.application.commands.result import SUMMARY_LINES, ConfirmationRequired, EffectChanged
 from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
 from orderwright.application.files.xlsx_reader import table_lines
@@ -235,13 +235,13 @@ class StockLines:
             run.skip_recent_repeats()
         if any(sku.is_repeat for sku in run.skus):
             self.warnings.append("if you have counted the booked SKUs again, enter the time of the new count")
-        if any(sku.unscanned for sku in run.skus):
-            self.warnings.append("picked units that nobody scanned were not added; add them to the lines with a note")
+        if any(isinstance(sku.refusal, ConfirmationRequired) for sku in run.skus):
+            self.warnings.append("to apply the doubtful lines too, choose Edit and tick that you have checked them")
         for sku in run.skus:
             if sku.refusal and sku.refusal.field == "packed_included":
                 raise sku.refusal
         if run.doubt() and "confirm" not in form:
-            raise CommandRefused(f"{run.doubt()}; check them, then confirm them", field="confirm")
+            raise ConfirmationRequired(f"{run.doubt()}; check them, then confirm them", field="confirm")
         record(dry_run=True)
         return partial(record, dry_run=False)
 
@@ -308,11 +308,11 @@ def _until_over_limit(file: TextLines) -> Iterator[str]:
 
 def _update(line: Line, count: CountedSku) -> None:
     """Copy the outcome of a count. Its notice is shown only if it says more than the old and the new stock."""
-    is_plain = line.on_hand + count.difference == line.units and not count.has_warning
+    is_plain = line.on_hand + count.difference == line.units and not count.has_remark
     if not count.is_repeat:
         line.change = count.difference
         line.losing_orders = count.losing_orders
-        line.note = "" if is_plain else count.notice
+        line.note = "; ".join(filter(None, ["" if is_plain else count.notice, count.doubt]))
     if count.refusal:
         line.state = State.SKIPPED
         line.note = reason_text(count.refusal)

@@ -132,7 +132,7 @@ def test_a_report_of_the_exact_contents_leaves_no_stock_check_if_no_count_can_ha
     if history == "packed":
         shop.do(PACK)
     if history == "earlier write-off":
-        shop.do(c.CountStock("north", "cup", 5, packed_included=True))
+        shop.do(c.CountStock("north", "cup", 5, packed_included=True, confirm=True))
     shop.do(c.CancelOrder("o1", lines={1: 1}))
     if history == "other SKU":
         shop.do(c.AdjustStock("north", "jug", -1, reason="broken"))

@@ -256,7 +256,7 @@ def test_only_a_count_can_have_missed_a_packed_parcel(shop):
     order(shop)
     shop.do(c.AdjustStock("north", "sock", -1, reason="broken"))
     assert shop.items() == []
-    shop.do(c.CountStock("north", "sock", 6))
+    shop.do(c.CountStock("north", "sock", 6, confirm=True))
     assert [item.kind for item in order_items(shop.view("o1"))] == ["stock_check"]
 
 

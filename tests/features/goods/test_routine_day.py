@@ -57,8 +57,8 @@ def test_a_routine_day_lists_nothing(shop):
         c.ChangeAddress("o5", address=address),
         c.CancelOrder("o6", lines={2: 1}),
         c.ReceiveStock("north", "cup", 5, delivery="d1"),
-        c.CountStock("north", "cup", 34, packed_included=True),
-        c.CountStock("north", "pot", 9, packed_included=True),
+        c.CountStock("north", "cup", 35, packed_included=True),
+        c.CountStock("north", "pot", 9, packed_included=True, confirm=True),
         PackParcel("o6", lines={1: 3}),
     ):
         shop.do(command)

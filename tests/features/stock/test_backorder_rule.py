@@ -234,7 +234,7 @@ def test_an_order_that_loses_its_units_comes_before_newer_orders(shop):
 LOSSES = {
     "short pick": c.ReportShortPick("older", lines={1: 1}),
     "write-off": c.AdjustStock("north", "cup", -1, reason="broken"),
-    "count": c.CountStock("north", "cup", 0, packed_included=True),
+    "count": c.CountStock("north", "cup", 0, packed_included=True, confirm=True),
 }
 
 

@@ -186,7 +186,7 @@ def test_a_count_reads_orders_until_they_cover_its_loss_and_one_may_be_packed(
         run(shop, worker if order_id == being_picked else allocator, order_id)
     read_views = Mock(wraps=stock_changes.read_views)
     monkeypatch.setattr(stock_changes, "read_views", read_views)
-    result = shop.handler.execute(c.CountStock("north", "cup", 3), actor="staff")
+    result = shop.handler.execute(c.CountStock("north", "cup", 3, confirm=True), actor="staff")
     assert result.effect.other_orders == ("fourth",)
     assert [item.kind for item in order_items(shop.view(being_picked))] == ["stock_check"]
     assert [call.args[1] for call in read_views.call_args_list] == [[order_id] for order_id in expected_reads]

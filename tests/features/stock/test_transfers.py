@@ -42,8 +42,8 @@ def cancel(shop, *, lost):
     return shop.do(c.CancelIncomingStock("south", "cup", delivery="t1", lost=lost))
 
 
-def count(shop, warehouse, quantity, **options):
-    return shop.do(c.CountStock(warehouse, "cup", quantity, **options))
+def count(shop, warehouse, quantity, *, confirm=False, **options):
+    return shop.do(c.CountStock(warehouse, "cup", quantity, confirm=confirm, **options))
 
 
 def levels(shop):
@@ -136,7 +136,7 @@ def test_a_return_after_a_count_found_units_is_booked_with_a_stock_check(sent, c
 @pytest.mark.parametrize("is_lost", [False, True])
 @pytest.mark.parametrize(("warehouse", "counted"), [("north", 11), ("south", 1), ("west", 1)])
 def test_a_receipt_after_a_count_found_units_is_booked_with_a_stock_check(sent, warehouse, counted, is_lost):
-    count(sent, warehouse, counted)
+    count(sent, warehouse, counted, confirm=warehouse == "south")
     if is_lost:
         cancel(sent, lost=True)
     assert f"at {warehouse} may now be too high" in receive(sent, warehouse, 10).notice
@@ -147,7 +147,7 @@ def test_a_receipt_after_a_count_found_units_is_booked_with_a_stock_check(sent, 
 
 
 def test_only_a_later_count_at_its_warehouse_ends_a_stock_check(sent):
-    count(sent, "south", 1)
+    count(sent, "south", 1, confirm=True)
     before = sent.store.now()
     sent.work()
     receive(sent, "south", 10)
@@ -157,8 +157,8 @@ def test_only_a_later_count_at_its_warehouse_ends_a_stock_check(sent):
 
 
 def test_counts_that_found_nothing_new_lead_to_no_stock_check(sent):
-    count(sent, "south", 2, at=sent.store.now() - timedelta(hours=1))
-    count(sent, "south", 20)
+    count(sent, "south", 2, at=sent.store.now() - timedelta(hours=1), confirm=True)
+    count(sent, "south", 20, confirm=True)
     count(sent, "south", 2)
     count(sent, "north", 11)
     receive(sent, "south", 10)
@@ -167,7 +167,7 @@ def test_counts_that_found_nothing_new_lead_to_no_stock_check(sent):
 
 @pytest.mark.parametrize(("counted", "checks"), [(0, []), (1, ["south"])])
 def test_a_count_that_is_entered_after_the_receipt_asks_for_another_if_it_found_units(sent, counted, checks):
-    command = c.CountStock("south", "cup", counted, at=sent.store.now())
+    command = c.CountStock("south", "cup", counted, at=sent.store.now(), confirm=counted > 0)
     sent.work()
     receive(sent, "south", 10)
     assert [sent.do(command, key="k").status for _ in range(2)] == ["applied", "duplicate"]

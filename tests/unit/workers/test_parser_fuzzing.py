@@ -45,8 +45,8 @@ def export(path: Path) -> object:
     return is_csv(path) and list(read_payments(path))
 
 
-def counts(*locations: str) -> Read:
-    return lambda path: list(CountFile(path=path, warehouse="MAIN", locations=locations))
+def counts(*locations: str, reserved: dict[str, int] | None = None) -> Read:
+    return lambda path: list(CountFile(path=path, warehouse="MAIN", locations=locations, reserved=reserved))
 
 
 def message(path: Path) -> object:
@@ -57,10 +57,12 @@ PARSERS: dict[str, tuple[Read, str]] = {
     "count": (read_count, "warehouse,sku,on_hand\nMAIN,CUP,12\nMAIN,POT,3.00\n"),
     "shopify": (counts(), stock_exports.SHOPIFY),
     "shopify-locations": (counts("Workshop"), stock_exports.SHOPIFY_LOCATIONS),
-    "shopify-available": (counts("Workshop"), stock_exports.SHOPIFY_AVAILABLE),
-    "woocommerce": (counts(), stock_exports.WOOCOMMERCE),
+    "shopify-available": (counts("Workshop", reserved={}), stock_exports.SHOPIFY_AVAILABLE),
+    "woocommerce": (counts(reserved={}), stock_exports.WOOCOMMERCE),
     "woocommerce-translated": (
-        lambda path: list(CountFile(path=path, warehouse="MAIN", names=ColumnNames("Artikelnummer", "Lager"))),
+        lambda path: list(
+            CountFile(path=path, warehouse="MAIN", names=ColumnNames("Artikelnummer", "Lager"), reserved={})
+        ),
         stock_exports.WOOCOMMERCE_GERMAN,
     ),
     "odoo": (counts("WH/Stock"), stock_exports.ODOO),

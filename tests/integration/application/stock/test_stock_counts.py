@@ -43,7 +43,7 @@ def test_movements_since_the_count_are_kept(stocked):
     assert result.effect.stock == (c.StockChange("north", "cup", -2),)
     assert result.notice == "the stock on hand changes from 22 to 20 (since the count: -3 shipped, +10 received)"
     assert count(stocked, 13, at=at).status == "no_change"
-    assert count(stocked, 14, at=at).effect.stock == (c.StockChange("north", "cup", 1),)
+    assert count(stocked, 14, at=at, confirm=True).effect.stock == (c.StockChange("north", "cup", 1),)
 
 
 def test_an_older_count_does_not_undo_a_newer_one_that_changed_nothing(stocked):
@@ -59,7 +59,7 @@ def test_packed_parcels_count_once_and_raise_no_check(stocked, packed_included, 
     stocked.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
     with pytest.raises(CommandRefused, match="3 x cup were in packed parcels"):
         count(stocked, counted)
-    count(stocked, counted, packed_included=packed_included)
+    count(stocked, counted, packed_included=packed_included, confirm=packed_included)
     assert (stocked.stock().on_hand, stocked.items()) == (14, [])
 
 
@@ -94,14 +94,14 @@ def test_postgresql_finds_the_parcels_that_released_units(shop):
 @pytest.mark.parametrize(("packed_included", "checks"), [(True, 0), (False, 1), (None, 1)])
 def test_a_count_that_may_have_missed_an_unrecorded_parcel_asks_for_a_check(stocked, packed_included, checks):
     stocked.submit()
-    count(stocked, 12, packed_included=packed_included)
+    count(stocked, 12, packed_included=packed_included, confirm=True)
     assert len(stocked.items()) == checks
 
 
 def test_the_preview_names_the_orders_that_lose_units(stocked):
     for order_id in ("o1", "o2"):
         stocked.submit(order_id)
-    command, head = c.CountStock("north", "cup", 4, packed_included=True), stocked.store.head()
+    command, head = c.CountStock("north", "cup", 4, packed_included=True, confirm=True), stocked.store.head()
     preview = stocked.do(command, dry_run=True)
     assert (preview.effect.other_orders, stocked.store.head()) == (("o2",), head)
     assert stocked.do(command, expect=preview.effect) == preview
@@ -151,7 +151,7 @@ def test_gains_do_not_hide_a_large_write_off_in_a_file(stocked):
 def test_a_later_adjustment_may_cover_the_same_difference(stocked):
     at = now(stocked)
     stocked.do(c.AdjustStock("north", "cup", -2, reason="broken"))
-    with pytest.raises(CommandRefused, match="adjustment of -2 after the count"):
+    with pytest.raises(CommandRefused, match="2 units adjusted after the count"):
         count(stocked, 13, at=at)
     with pytest.raises(CommandRefused, match="1 unit.s. were counted, but 2 have left"):
         count(stocked, 1, at=at, confirm=True)

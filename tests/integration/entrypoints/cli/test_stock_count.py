@@ -4,6 +4,7 @@ import pytest
 
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
+from tests.kit.stock_exports import WOOCOMMERCE
 
 
 @pytest.fixture(autouse=True)
@@ -16,16 +17,24 @@ def three_cups_on_the_pick_list(operator, monkeypatch):
 
 def test_picked_units_are_added_to_the_count_and_raise_no_check(operator):
     operator.run("stock count north cup 996 --picked 3 --packed included", code=2)
-    assert "changes from 1000 to 999" in operator.run("stock count north cup 996 --picked 3").output
+    assert "changes from 1000 to 999" in operator.run("stock count north cup 996 --picked 3 --yes").output
     assert (operator.shop.stock().available(), operator.items()) == (996, [])
 
 
-def test_a_file_that_leaves_out_picked_units_names_those_that_it_cannot_add(operator, tmp_path):
+def test_a_nightly_file_skips_and_lists_the_doubtful_skus_and_applies_the_others(operator, tmp_path):
     file = tmp_path / "count.csv"
-    file.write_text("warehouse,sku,quantity\nnorth,cup,997\nnorth,pot,1000\n")
+    file.write_text("warehouse,sku,quantity\nnorth,cup,997\nnorth,pot,1000\nnorth,lid,4\n")
     operator.run(f"stock count --file {file} --key k --picked 3", code=2)
-    output = operator.run(f"stock count --file {file} --key k --packed excluded").output
-    assert "does not include 3 units on the pick list that nobody scanned as packed" in output
-    assert "does not include 1 unit on the pick list" in output
-    operator.run("stock count north cup 997 --picked 3")
-    assert operator.shop.stock().available() == 997
+    nightly = f"stock count --file {file} --at 0m --packed excluded --key k"
+    output = operator.run(nightly, code=4).output
+    assert "cup at north: skipped, because the change from 1000 to 997 may be due to the 3 units on the pick" in output
+    assert [operator.shop.stock(sku).on_hand for sku in ("cup", "pot", "lid")] == [1000, 1000, 4]
+    assert "stays at 1000" in operator.run("stock count north cup 997 --picked 3").output
+
+
+def test_an_export_that_omits_the_units_of_open_orders_is_refused(operator, tmp_path):
+    file = tmp_path / "export.csv"
+    file.write_text(WOOCOMMERCE)
+    head = operator.shop.store.head()
+    assert "--add-reserved" in operator.run(f"stock count north --file {file} --key k --yes", code=3).output
+    assert operator.shop.store.head() == head

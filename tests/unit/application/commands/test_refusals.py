@@ -65,7 +65,7 @@ def refund(**changes):
         (lambda: c.CountStock("north", "cup", 1, at=datetime(2026, 1, 1)), "at", "needs a time zone"),  # noqa: DTZ001
         (lambda: c.CountStock("north", "cup", 1, at=datetime(2000, 1, 1, tzinfo=UTC)), "at", "31 days ago"),
         (lambda: c.TransferStock("north", "cup", 0, destination="south", delivery="t2"), "quantity", "at least 1"),
-        (lambda: c.CountStock("north", "cup", 800), "confirm", "then confirm it"),
+        (lambda: c.CountStock("north", "cup", 800), "confirm", "unusually large"),
         (lambda: c.TransferStock("north", "cup", 1, destination="north", delivery="t2"), "destination", "must differ"),
         (lambda: c.TransferStock("north", "cup", 4, destination="south", delivery="t2"), "quantity", "and 3 of them"),
         (lambda: c.ExpectStock("south", "cup", 3, delivery="t1"), "quantity", "transfer of 2 unit.s. from north"),

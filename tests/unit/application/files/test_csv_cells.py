@@ -12,13 +12,13 @@ from orderwright.domain.id_encoding import decode_id
 from tests.kit.imports.exports import read, shopify_rows, write_rows
 
 
-def counted_sku(path):
-    return next(iter(CountFile(path=path, warehouse="MAIN"))).sku
+def counted_sku(path, reserved=None):
+    return next(iter(CountFile(path=path, warehouse="MAIN", reserved=reserved))).sku
 
 
 FILES = {
     "count": ("sku,quantity\n{},7\n", counted_sku),
-    "export": ("ID,Type,SKU,Stock\n1,simple,{},7\n", counted_sku),
+    "export": ("ID,Type,SKU,Stock\n1,simple,{},7\n", lambda path: counted_sku(path, reserved={})),
     "delivery": ("warehouse,sku,quantity\nMAIN,{},7\n", lambda path: next(iter(StockTable(path, "quantity"))).sku),
     "bundle": ("bundle,component,quantity\n{},CUP,2\n", lambda path: next(iter(read_bundles(path)[0]))),
     "cancellation": ("order_id\n{}\n", lambda path: read_cancellations(path)[0][0].order_id),
@@ -73,7 +73,8 @@ def test_text_markers_are_removed_in_every_column(path):
 @pytest.mark.parametrize(("cell", "quantity", "uncounted"), [("#N/A", 5, 1), ("Err:502", 0, 0), ("#REF!", "#REF!", 0)])
 def test_a_count_skips_and_names_a_row_whose_sku_is_an_error_value(path, header, row, cell, quantity, uncounted):
     path.write_text("\n".join([header, row.format("CUP", 7), row.format(cell, quantity), row.format("POT", 2)]))
-    file = CountFile(path=path, warehouse="MAIN")
+    omits_open_orders = header.endswith((",Stock", ",Shop"))
+    file = CountFile(path=path, warehouse="MAIN", reserved={} if omits_open_orders else None)
     assert [(each.sku, each.units) for each in file] == [("CUP", 7), ("POT", 2)]
     assert "line 3" in file.warnings[-1]
     assert cell in file.warnings[-1]

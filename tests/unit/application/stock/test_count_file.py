@@ -50,10 +50,9 @@ def test_shopify_gives_the_units_on_hand_and_a_new_quantity_wins(read):
 
 
 def test_woocommerce_gives_the_products_that_have_their_own_stock(read):
-    assert read(f"\ufeff{WOOCOMMERCE}") == (
+    assert read(f"\ufeff{WOOCOMMERCE}", reserved={}) == (
         ["MAIN CUP 12", "MAIN SHIRT-M 4", "MAIN MUG -2"],
         [
-            "warning: the export omits the units of open orders; --add-reserved SHOP adds them",
             "line 3: skipped, because SHIRT is a parent product",
             "line 5: skipped, because SHIRT-L has 'parent' instead of a quantity",
             "line 6: skipped, because EBOOK has no quantity",
@@ -72,9 +71,8 @@ def test_reserved_units_are_added_also_to_a_negative_quantity(read):
         (SHOPIFY_LOCATIONS, {"locations": ["workshop"]}, ["MAIN CUP 12"]),
         (SHOPIFY_LOCATIONS, {"locations": ["Workshop", "Stall"]}, ["MAIN CUP 12", "MAIN CUP 3"]),
         (SHOPIFY_LOCATIONS, {"warehouse": ""}, ["Workshop CUP 12", "Stall CUP 3"]),
-        (SHOPIFY_AVAILABLE, {"locations": ["Stall"]}, ["MAIN CUP 3"]),
+        (SHOPIFY_AVAILABLE, {"locations": ["Stall"], "reserved": {}}, ["MAIN CUP 3"]),
         (SHOPIFY_AVAILABLE, {"locations": ["Workshop"], "reserved": {"CUP": 2}}, ["MAIN CUP 12", "MAIN POT 5"]),
-        (SHOPIFY_AVAILABLE, {"warehouse": ""}, ["Workshop CUP 10", "Stall CUP 3", "Workshop POT 5"]),
         (ODOO, {"locations": ["WH/Stock"]}, ["MAIN CUP 25", "MAIN CUP 5"]),
         ("product,location,inventoried_quantity\nCUP,WH/Stock,25\nPOT,WH/Stock,0\n", {}, ["MAIN CUP 25", "MAIN POT 0"]),
         ("Product,Location,Quantity\nBlue cup,WH/Stock,2\nTeapot,WH/Stock,3\n", {}, []),
@@ -90,22 +88,25 @@ def test_an_export_gives_the_stock_of_the_chosen_locations(read, text, options, 
     ("text", "options", "error"),
     [
         (SHOPIFY_LOCATIONS, {}, r"several locations \('Stall', 'Workshop'\)"),
-        (SHOPIFY_AVAILABLE, {}, "several locations"),
+        (SHOPIFY_AVAILABLE, {"reserved": {}}, "several locations"),
+        (SHOPIFY_AVAILABLE, {"locations": ["Stall"]}, "omits the units of open orders"),
+        (WOOCOMMERCE, {}, "omits the units of open orders"),
+        (WOOCOMMERCE_GERMAN, {"names": GERMAN}, "omits the units of open orders"),
         (ODOO, {}, "several locations"),
         (SHOPIFY_LOCATIONS, {"locations": ["Work"]}, "no stock at 'Work'"),
         (SHOPIFY_LOCATIONS.replace("Stall", ""), {"locations": ["Workshop"]}, "line 3: the location is empty"),
         (SHOPIFY_LOCATIONS, {"warehouse": "", "locations": ["Stall"]}, "name the warehouse"),
-        (WOOCOMMERCE, {"warehouse": ""}, "name the warehouse"),
+        (WOOCOMMERCE, {"warehouse": "", "reserved": {}}, "name the warehouse"),
         (SHOPIFY, {"reserved": {}}, "only for exports that omit"),
         ("sku,quantity\nCUP,1\n", {"reserved": {}}, "only for exports that omit"),
         ("sku,location,quantity\nCUP,A,1\n", {"locations": ["A"]}, "only in an export"),
-        (WOOCOMMERCE.replace(",12,2", ",1.5,2"), {}, "line 2: the quantity must be a whole number"),
+        (WOOCOMMERCE.replace(",12,2", ",1.5,2"), {"reserved": {}}, "line 2: the quantity must be a whole number"),
         (SHOPIFY_PRODUCTS, {}, "product export.*export the inventory"),
         ("Title,URL handle,SKU,Inventory quantity\nCup,cup,CUP,4\n", {}, "export the inventory"),
         (WOOCOMMERCE_GERMAN, {}, "name other headers with --sku-column"),
         (WOOCOMMERCE_GERMAN, {"reserved": {}}, "name other headers with --sku-column"),
         (WOOCOMMERCE_GERMAN, {"names": ColumnNames("Artikelnummer", "Bestand"), "reserved": {}}, "lacks Bestand"),
-        (WOOCOMMERCE_GERMAN, {"names": ColumnNames("Artikelnummer", "Vorrätig?")}, "is a flag"),
+        (WOOCOMMERCE_GERMAN, {"names": ColumnNames("Artikelnummer", "Vorrätig?"), "reserved": {}}, "is a flag"),
         (SHOPIFY, {"names": ColumnNames("SKU", "On hand (current)"), "reserved": {}}, "remove it"),
         ("sku,qty\n101,1\n", {"names": ColumnNames(quantity="SKU")}, "different columns"),
         ("sku,qty\nCUP,1\nPOT;2\n", {}, "line 3: quantity must be a whole number"),
@@ -140,10 +141,9 @@ def test_reconciliation_reads_no_flag_as_a_count(tmp_path):
 
 
 def test_a_translated_woocommerce_export_is_read_like_an_english_one(read):
-    rows, warnings = read(WOOCOMMERCE_GERMAN, names=GERMAN)
+    rows, warnings = read(WOOCOMMERCE_GERMAN, names=GERMAN, reserved={})
     assert rows == ["MAIN CUP 12", "MAIN SHIRT-M 4"]
     assert warnings == [
-        "warning: the export omits the units of open orders; --add-reserved SHOP adds them",
         "line 3: skipped, because SHIRT is a parent product",
         "line 5: skipped, because SHIRT-L has 'parent' instead of a quantity",
     ]
@@ -163,7 +163,7 @@ def test_a_column_that_staff_added_to_an_export_is_a_count_of_the_shelves(read):
         ("Item Number,Qty 1,Qty 2\n101,12,3\n", {"names": ColumnNames(quantity="qty 2")}, ["MAIN 101 3"]),
         ("sku,Nr,qty,Ist\nOLD,CUP,9,4\n", {"names": ColumnNames("Nr", "Ist")}, ["MAIN CUP 4"]),
         ("Artikelnummer,Lager\nCUP,4\nSHIRT,\n", {"names": GERMAN, "reserved": {"CUP": 2}}, ["MAIN CUP 6"]),
-        (SHOPIFY_AVAILABLE, {"names": ColumnNames(quantity="Stall")}, ["MAIN CUP 3"]),
+        (SHOPIFY_AVAILABLE, {"names": ColumnNames(quantity="Stall"), "reserved": {}}, ["MAIN CUP 3"]),
         (
             SHOPIFY_LOCATIONS,
             {"names": ColumnNames(quantity="Available"), "locations": ["Workshop"], "reserved": {"CUP": 2}},

@@ -59,7 +59,7 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff, d
     assert "a later count" in text(count(staff, quantity="47", at=hour_ago))
     shop.receive("pot", 5)
     catch_up(database)
-    staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago))
+    staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago, confirm="on"))
     assert shop.stock("pot").on_hand == 7
 
 
@@ -84,23 +84,23 @@ def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
     undecided = count(staff, quantity="47")
     assert "3 x cup were in packed parcels; say whether" in text(undecided)
     assert "stays at 50 (3 more in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
-    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
+    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes", confirm="on"))
 
 
-def test_a_count_asks_how_many_units_staff_picked_without_scanning(shop, staff, database):
+def test_a_count_names_the_units_that_staff_may_have_picked_without_scanning(shop, staff, database):
     shop.policy = Policy(sender="person")
     shop.receive("pot")
     shop.place("o1")
     drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
     question = count(staff, quantity="47", packed_included="no")
-    assert "the pick list has 3 units that nobody scanned as packed; enter all picked" in text(question)
+    assert "3 units on the pick list" in text(question)
     assert "clear this number" in text(staff.confirm(question, picked="3", packed_included="yes"))
-    assert "changes from 50 to 48" in text(staff.confirm(question, picked="1"))
+    assert "from 50 to 48" in text(staff.confirm(question, picked="1"))
     many = {"sku": "", "quantity": "", "lines": "cup 47"}
     assert "this applies to one SKU" in text(staff.confirm(question, picked="3", **many))
-    assert "does not include 3 units on the pick list" in text(staff.confirm(question, **many))
+    assert "3 units on the pick list" in text(staff.confirm(question, **many))
 
-    review = staff.confirm(question, quantity="46", picked="3")
+    review = staff.confirm(question, quantity="46", picked="3", confirm="on")
     assert "You counted 46, and 3 more were picked or packed for orders." in text(review)
     staff.follow(staff.confirm(review))
     assert (shop.stock().on_hand, shop.stock().available()) == (49, 46)

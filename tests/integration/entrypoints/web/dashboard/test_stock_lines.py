@@ -151,8 +151,9 @@ def test_a_transfer_moves_all_its_lines_or_none(shop, staff):
 def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploaded_again(shop, staff):
     place_order(shop)
     file = b"sku,counted\ncup,48\npot,11\n"
-    preview = review(staff, "count", file, packed_included="yes")
-    assert "cup 48 50 → 48" in text(preview)
+    assert "3 units on the pick list" in text(review(staff, "count", file, packed_included="yes"))
+    preview = review(staff, "count", file, packed_included="yes", confirm="on")
+    assert all(part in text(preview) for part in ("3 units on the pick list", "48 50 → 48"))
     ship_order(shop)
     corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 48\npot 11")
     assert "cup The stock on hand changes from 47 to 45 (since the count: -3 shipped)" in text(corrected)
@@ -166,6 +167,15 @@ def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploa
     now = datetime.now(UTC).isoformat()
     staff.follow(staff.confirm(review(staff, "count", file, packed_included="yes", at=now)))
     assert on_hand(shop) == (48, 11)
+
+
+def test_a_count_without_a_time_skips_a_gain_that_a_recent_shipment_could_explain(shop, staff):
+    place_order(shop)
+    ship_order(shop)
+    preview = review(staff, "count", "cup 50\npot 8", packed_included="yes")
+    assert "3 units shipped in the last day" in text(preview)
+    assert "Skipped: cup" in staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (47, 8)
 
 
 def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders_that_lose_units(shop, staff):
@@ -186,7 +196,7 @@ def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_an_interrupted_count_lists_what_was_booked_and_can_be_completed(shop, staff, monkeypatch, is_stored):
     place_order(shop)
-    preview = review(staff, "count", "cup 51\npot 0", packed_included="yes")
+    preview = review(staff, "count", "cup 51\npot 0", packed_included="yes", confirm="on")
     execute = CommandHandler.execute
 
     def fail_on_pots(handler, command, **options):
