@@ -154,7 +154,7 @@ def test_a_restock_is_not_trusted_after_a_stock_count(connect_in_memory):
     order = delivered(shop, {"CUP": 2})
     shop.fake.refund(order, {"CUP": 1})
     shop.advance(60)
-    shop.pipeline.client.execute(c.CountStock("north", "CUP", 19))
+    shop.pipeline.client.execute(c.CountStock("north", "CUP", 19, confirm=True))
     shop.settle()
     assert (len(shop.problems()), shop.fake.available("CUP")) == (1, 19)
 
