@@ -13,6 +13,7 @@ from orderwright.application.commands.outside_refunds import with_outside_refund
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.commands.validation import Lines, check_boolean
+from orderwright.application.order_views import view_of
 from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
@@ -99,6 +100,14 @@ class Transition:
         """Apply the changes to the order. `events` also includes those of stock and of linked orders."""
         return cls(before, [(stream, event) for stream, events in changes for event in events], after(before, changes))
 
+    @classmethod
+    def recorded(cls, order_id: str, command_id: str, history: Sequence[RecordedEvent]) -> "Transition":
+        """Return what a stored command did to the order with this encoded ID, given all events of the order."""
+        rows = [row for row in history if row.meta.command_id == command_id]
+        start = min(row.position for row in rows)
+        before = view_of(order_id, [row for row in history if row.position < start])
+        return cls.of(before, tuple((row.stream, (row.event,)) for row in rows))
+
     def find(self, kind: type[T], stream: str | None = None) -> list[T]:
         """Return the events of one type, optionally of one stream only."""
         return [event for name, event in self.events if isinstance(event, kind) and stream in {None, name}]
@@ -120,6 +129,8 @@ class OrderCommand(ABC):
     """Whether a variation among `new_skus` means its parent. A connector has already chosen the SKUs of its lines."""
     links_replacements: ClassVar[bool] = False
     """Whether all direct and indirect replacements of the order count as linked orders."""
+    doubts_repetition: ClassVar[bool] = True
+    """Whether the rule in `repetitions` applies. False if the command has an `effect`, but only sets or reports a state."""
     explanations: ClassVar[tuple[str, ...]] = ("note",)
     """The fields that only explain a request. A repeat may differ in them; its result says that they were not stored."""
 
@@ -183,12 +194,8 @@ class OrderCommand(ABC):
         return []
 
     def matches(self, _earlier: Transition, _context: CommandContext, /) -> bool:
-        """Return whether an earlier command with the same key asked for the same thing."""
+        """Return whether an earlier command of this operation asked for the same thing."""
         return True
-
-    def repeats(self, _view: OrderView, _history: Sequence[RecordedEvent], /) -> bool:
-        """Return whether this request, sent without a key, is a duplicate of one in the order's history."""
-        return False
 
 
 Command = OrderCommand | StockCommand | StockBatchCommand

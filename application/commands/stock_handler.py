@@ -8,6 +8,7 @@ from typing import Any
 from uuid import uuid4
 
 from orderwright.application.commands.key_spellings import stored_spellings
+from orderwright.application.commands.repetitions import is_callers_key, with_repetition_doubt
 from orderwright.application.commands.result import (
     SUMMARY_LINES,
     CommandResult,
@@ -129,9 +130,12 @@ class StockHandler:
         for part in parts:
             self.require_tracked(part)
         metas = [self._meta(part) for part in parts]  # two variations in one delivery are no duplicates
-        parts = self.resolved(parts)
-        cache, context = self.context(parts)
-        plans = list(zip(type(parts[0]).plan(parts, context), metas, strict=True))
+        resolved = self.resolved(parts)
+        cache, context = self.context(resolved)
+        planned = type(parts[0]).plan(resolved, context)
+        if not is_callers_key(self.key):
+            planned = [with_repetition_doubt(part, plan, context) for part, plan in zip(parts, planned, strict=True)]
+        plans = list(zip(planned, metas, strict=True))
         if not any(needs_orders(plan, context.stock) for plan, _ in plans):
             return StockAddition(self.store, self.warehouses, plans, delay).book(cache, check, dry_run=self.dry_run)
         if len(plans) > 1:

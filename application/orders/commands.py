@@ -225,6 +225,7 @@ class ReleaseOrder(OrderCommand):
 
     operation = "release"
     records = (orders.HoldReleased,)
+    doubts_repetition = False
 
     reason: HoldReason | None = None
     note: str = ""

@@ -293,12 +293,6 @@ class RecordRefundBounced(OrderCommand):
         return share.reference == self.reference and self.code in {_UNKNOWN_CODE, event.code}
 
 
-def latest_refund_of(view: OrderView, amount: int) -> int | None:
-    """Return the number of the order's latest refund of exactly this amount."""
-    refunds = refunds_by_number(view)
-    return max((number for number, refund in refunds.items() if refund.amount == amount), default=None)
-
-
 def _new_refund(change: Transition) -> ApprovedRefund:
     """Return the refund that a command approved."""
     at_gateway = change.find(payments.RefundPromised)

@@ -19,7 +19,6 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.orders.emails import resend_shipping_email
 from orderwright.application.payments import money_effects
-from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
@@ -62,6 +61,8 @@ class DeliveryOutcome(StrEnum):
 @dataclass(frozen=True, kw_only=True)
 class WarehouseReport(OrderCommand):
     """Changes a parcel and its stock atomically. `parcel` may be omitted if the order has only one."""
+
+    doubts_repetition = False
 
     parcel: int | None = None
 
@@ -296,7 +297,6 @@ class ReportShortPick(WarehouseReport):
 
     The shelf is assumed to be empty, so this also writes off the warehouse's unallocated stock of the same SKUs.
     An unusually large write-off needs `confirm`.
-    Without an idempotency key, a second report of the same lines and quantities is ignored as a duplicate.
 
     A missing component takes its whole bundle out of the parcel, and the other components stay in stock. The bundle's
     own line number means that all of its components are missing.
@@ -305,14 +305,13 @@ class ReportShortPick(WarehouseReport):
         order_id: The shop's order ID.
         parcel: The parcel's number. May be omitted if the order has only one.
         lines: Missing quantities by line number (from 1), such as `{2: 1}`.
-        additional: Count this report even if it is identical to an earlier one. A new idempotency key does the same.
     """
 
     operation = "short"
     records = (fulfillments.ShortPicked,)
+    doubts_repetition = True
 
     lines: Lines
-    additional: bool = False
 
     def validate(self) -> dict[str, object]:
         return {**super().validate(), "lines": checked_lines(self.lines or ())}
@@ -343,17 +342,6 @@ class ReportShortPick(WarehouseReport):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         reports = earlier.find(fulfillments.ShortPicked, self._stream(earlier.before))
         return any(by_line(report.lost()) == by_line(as_units(earlier.before, self.lines)) for report in reports)
-
-    def repeats(self, view: OrderView, history: Sequence[RecordedEvent]) -> bool:
-        # Without a parcel number, check every parcel: the first report may have moved the units to a new one.
-        missing = by_line(as_units(view, self.lines))
-        return not self.additional and any(
-            isinstance(row.event, fulfillments.ShortPicked)
-            and row.event.cause == picking.SHORT_PICK
-            and (self.parcel is None or row.stream == self._stream(view))
-            and by_line(row.event.lost()) == missing
-            for row in history
-        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -416,6 +404,7 @@ class RecordDelivery(OrderCommand):
     operation = "delivery"
     records = (fulfillments.Delivered, fulfillments.Undelivered)
     links_replacements = True
+    doubts_repetition = False
 
     parcel: int
     outcome: DeliveryOutcome

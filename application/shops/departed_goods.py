@@ -57,6 +57,7 @@ class ConfirmGoodsLeft(OrderCommand):
     operation = "goods-left"
     records = (fulfillments.HandedOver,)
     reads_new_stock = True
+    doubts_repetition = False
 
     def stock_streams(self, view: OrderView) -> set[str]:
         return {name for number in view.unshipped_parcels() for name in view.parcel_stock(number)}

@@ -5,7 +5,7 @@ the next read repeats whatever a crash has interrupted.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from orderwright.application.commands.command import CommandContext, OrderCommand
@@ -49,7 +49,7 @@ def finish_returns(
             commands[f"parcel {number} restocked"] = claim
     for description, each_command in commands.items():
         try:
-            result = handler.execute(each_command, actor=actor)
+            result = handler.execute(replace(each_command, confirm=True), actor=actor)
         except CommandRefused:
             continue
         if result.applied:

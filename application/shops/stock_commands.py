@@ -21,6 +21,7 @@ class SetTracking(StockCommand):
     records = stocks.StockTrackingChanged
 
     on_hand: int | None
+    confirm: bool = True  # the shop reports a fact
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:

@@ -87,7 +87,8 @@ class CountRun:
             self._record(handler, on_progress, dry_run=dry_run)
 
     def _record(self, handler: CommandHandler, on_progress: Callable[[int, int], None], *, dry_run: bool) -> None:
-        execute = partial(handler.execute, actor=self.actor, key=self.key, dry_run=dry_run)
+        key = str(self.key)  # not a `GeneratedKey`, because the review shows what a repeated count changes
+        execute = partial(handler.execute, actor=self.actor, key=key, dry_run=dry_run)
         pending = [sku for sku in self.skus if not (sku.refusal or sku.is_repeat)]
         done = 0
         for batch in batches(pending, BATCH_SIZE):

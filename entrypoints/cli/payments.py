@@ -1,6 +1,5 @@
 """`orderwright payments`: commands that manage refunds and correct recorded payments."""
 
-import shlex
 from typing import Annotated
 
 import typer
@@ -41,10 +40,10 @@ def refund(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer.
 
-    Each run pays another refund, unless you repeat its --key. For a lost, damaged or returned parcel, use `parcels
-    refund`. For goods that the customer sends back, use `returns create`.
+    For a lost, damaged or returned parcel, use `parcels refund`. For goods that the customer sends back, use `returns
+    create`.
     """
-    from orderwright.application.payments.refund_commands import RefundOrder, latest_refund_of
+    from orderwright.application.payments.refund_commands import RefundOrder
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
@@ -52,7 +51,6 @@ def refund(  # noqa: PLR0913 - one parameter per option
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=cli.dry_run)
         minor_units = None if amount is None else parse_amount(amount, handler.currency(encoded))
-        earlier = latest_refund_of(handler.load_view(encoded), minor_units) if minor_units and not cli.key else None
         request = RefundOrder(
             order_id,
             lines=lines,
@@ -64,12 +62,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
             outside_gateway=outside_gateway,
         )
         result = apply(cli, runtime, request)
-    code = report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
-    if earlier and result.applied:
-        undo = shlex.join(["orderwright", "payments", "withdraw", order_id, str(result.effect.refund_number)])
-        advice = "" if cli.dry_run else f". To stop the new refund before it is paid, run: {undo}"
-        cli.echo(f"warning: refund {earlier} has the same amount, and each run without --key refunds again{advice}")
-    return code
+    return report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
 
 
 @command(app, "withdraw", options=WRITE_OPTIONS)

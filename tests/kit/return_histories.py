@@ -68,7 +68,7 @@ def _order(random):
 def _execute(shop, command, key):
     """Check that the dry run predicts the result and that a repetition changes nothing."""
     try:
-        preview = shop.handler.execute(command, actor="staff", dry_run=True)
+        preview = shop.handler.execute(command, actor="staff", key=key, dry_run=True)
     except CommandRefused:
         return None
     assert shop.do(command, key=key) == preview

@@ -9,6 +9,7 @@ from typing import TypeVar
 from werkzeug import Request
 
 from orderwright.application.amounts import parse_major_units
+from orderwright.application.commands.repetitions import GeneratedKey
 from orderwright.application.commands.validation import one_of
 from orderwright.application.files.text_files import EXCEL_ENCODINGS
 from orderwright.application.submission import parse_note
@@ -93,7 +94,7 @@ def idempotency_key(request: Request) -> str:
     form_id = request.form.get("id", "")
     if not _ID.fullmatch(form_id):
         raise CommandRefused("the submitted form is incomplete: reload the page")
-    return form_id
+    return GeneratedKey(form_id)
 
 
 def lines(request: Request, prefix: str = "line") -> list[tuple[int, int]]:

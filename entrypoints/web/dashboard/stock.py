@@ -129,7 +129,7 @@ def count(context: RequestContext) -> ViewResult:
         action = f"Record a count of {{units}} at {_lines_warehouse(context)}"
         lines = stock_lines.StockLines(context, create, f"Counted on {time}", action, is_count=True)
         return lines.confirm("Stock counted.")
-    command = create(*stock_item(context, minimum=0))
+    command = create(*stock_item(context, minimum=0), confirm=False)  # the review page shows the doubt and asks
     details = []
     if has_picked:
         if included:

@@ -111,7 +111,9 @@ def test_a_short_pick_of_a_component_removes_its_bundle_and_writes_off_only_what
     shop.do(c.ReportShortPick("o1", lines={3: 1}))
     assert (shop.parcels(), shop.backorders()) == ([("north", {2: 1, 3: 2})], {2: 1, 3: 2})
     assert (shop.stock("pot").on_hand, shop.stock("cup").on_hand) == (5, 3)
-    assert shop.do(c.ReportShortPick("o1", lines={3: 1})).status is Status.DUPLICATE
+    with pytest.raises(CommandRefused) as refusal:
+        shop.handler.execute(c.ReportShortPick("o1", lines={3: 1}), actor="staff")
+    assert refusal.value.code == "confirmation_required"
 
 
 def test_a_short_pick_of_the_bundle_writes_off_every_component(shop):

@@ -12,6 +12,7 @@ from functools import partial
 
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
+from tests.kit.repetitions import REPETITIONS, describe_repetitions
 
 
 def main():
@@ -24,7 +25,7 @@ def main():
     options = parser.parse_args()
     if options.seed is None:
         return _run_seeds(range(options.first, options.first + options.seeds), options.jobs, paper=options.paper)
-    violations, _, log = _run(options.seed, paper=options.paper)
+    violations, _, log, _ = _run(options.seed, paper=options.paper)
     print("\n".join([*log, "", *(violations or ["passed"])]))
     return 1 if violations else 0
 
@@ -32,28 +33,32 @@ def main():
 def _run_seeds(seeds, jobs, *, paper):
     effects = Counter(dict.fromkeys(PAPER_ACTIONS if paper else ACTIONS, 0))
     run = partial(_run, paper=paper)
+    repetitions = Counter()
     failed = 0
     with ProcessPoolExecutor(max_workers=jobs) as pool:
-        for seed, (violations, counts, _) in zip(seeds, pool.map(run, seeds, chunksize=5), strict=True):
+        for seed, (violations, counts, _, repeated) in zip(seeds, pool.map(run, seeds, chunksize=5), strict=True):
             effects.update(counts)
+            repetitions.update(repeated)
             if violations:
                 failed += 1
                 print(f"seed {seed}: {violations[0]}")
                 sys.stdout.flush()
     print("Took effect: " + ", ".join(f"{name} {count}" for name, count in sorted(effects.items())))
+    print(describe_repetitions(repetitions))
     print(f"{len(seeds) - failed} seeds passed, {failed} failed")
     return 1 if failed else 0
 
 
 def _run(seed, *, paper):
     logging.getLogger("orderwright").setLevel(logging.ERROR)
+    REPETITIONS.clear()
     model = PaperWarehouse(seed) if paper else Warehouse(seed)
     with closing(model.shop):
         try:
             violations = model.run()
         except Exception as error:  # noqa: BLE001 - the other seeds must still run
             violations = [f"exception: {error!r}", traceback.format_exc()]
-    return violations, model.effects, model.log
+    return violations, model.effects, model.log, REPETITIONS.copy()
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ import sys
 
 from tests.kit.payments import accounts, scenario
 from tests.kit.payments.histories import generate, generate_account, shrink, violation
+from tests.kit.repetitions import REPETITIONS, describe_repetitions
 
 MAX_SHRUNK = 20
 """Reducing a history takes seconds, so the search prints later failures in full."""
@@ -36,5 +37,6 @@ else:
                 history = shrink(history, run)
             print(f"seed {seed}: {violation(history, run)}\n    {history}")
             sys.stdout.flush()
+    print(describe_repetitions(REPETITIONS))
     print(f"{arguments.count - failed} seeds passed, {failed} failed")
     sys.exit(1 if failed else 0)

@@ -135,7 +135,7 @@ def test_merged_cancellations_name_the_last_requester(shop, first, last, sent):
     place_paid_order(shop)
     with shop.delaying("o1"):
         act(shop, first, c.CancelOrder("o1", lines={1: 1}))
-        act(shop, last, c.CancelOrder("o1", lines={1: 1}))
+        act(shop, last, c.CancelOrder("o1", lines={1: 1}, confirm=True))
     assert cancellations(shop) == [("customer", sent)]
     assert owed(shop, "amount", "actor") == [(2222, sent)]
 

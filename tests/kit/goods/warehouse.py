@@ -41,6 +41,7 @@ from tests.kit.goods.backorders import Backorders
 from tests.kit.goods.purchase import DOWNLOAD, SHIPPING, SKUS, Edit, Line, Purchase, by_sku, ordered
 from tests.kit.goods.shop import POLL_INTERVAL, PROVIDERS, WAREHOUSES, Carrier, GoodsShop
 from tests.kit.orders import as_submission, order_document
+from tests.kit.repetitions import execute_again_if_asked
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 
 STEPS = 60
@@ -792,7 +793,7 @@ class Warehouse:
     def _execute(self, command, *, may_fail=True, **options):
         self.log.append(_describe(command))
         try:
-            result = self.shop.handler.execute(command, actor="staff", **options)
+            result = execute_again_if_asked(self.shop.handler, command, actor="staff", **options)
         except CommandRefused as error:
             self.log[-1] += f" -> refused: {error}"
             if error.field == "payment":
@@ -923,7 +924,7 @@ class Warehouse:
             return edit
         with suppress(CommandRefused):  # staff read the amount from the preview, and `money.py` checks the result
             command = c.EditOrder(view.order_id, swap=swaps, add=additions, remove=remove, paid_by="Cash")
-            preview = self.shop.handler.execute(command, actor="staff", dry_run=True)
+            preview = execute_again_if_asked(self.shop.handler, command, actor="staff", dry_run=True)
             edit.due = min(preview.effect.settled.amount, purchase.increase(view, edit))
         return edit
 
@@ -1073,7 +1074,7 @@ class Warehouse:
             on_shelf[units.sku] -= taken
             missing[units.line] = units.quantity - taken
         self._overlook_cancelled_boxes(box.warehouse)
-        result = self.do(c.ReportShortPick(box.order_id, parcel=box.number, lines=dict(+missing), additional=True))
+        result = self.do(c.ReportShortPick(box.order_id, parcel=box.number, lines=dict(+missing)))
         for sku in sorted({units.sku for units in parcel.units if missing[units.line]}) if self.scans_boxes else ():
             self.recount(box.warehouse, sku)
         return result

@@ -451,7 +451,8 @@ class History(Facts):
             amount = max(0, min(amount, self.net_payment(order) - price))
         order.repaid += amount
         self.trace.append(f"clerk: repays {amount}")
-        self.shop.pipeline.client.execute(c.SettleMoneyOwed(decode_id(view.order_id), item=item.key, note="paid"))
+        settle = c.SettleMoneyOwed(decode_id(view.order_id), item=item.key, note="paid", confirm=True)
+        self.shop.pipeline.client.execute(settle)
 
     def is_true(self, action):
         order = self.current

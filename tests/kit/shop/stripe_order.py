@@ -15,6 +15,7 @@ from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.kit.orders import an_order
+from tests.kit.repetitions import execute_again_if_asked
 from tests.kit.servers.stripe import SECRET_KEY
 from tests.kit.shop.faulty_stores import FaultyMemory
 from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, order_placed_request, step_once
@@ -59,7 +60,7 @@ class OneOrder(InProcessPipeline):
         pytest.fail(f"jobs keep running: {self.store.runs()} {self.event_types('o1')[-12:]}")
 
     def do(self, command, order_id="o1", **fields):
-        self.handler.execute(command(order_id, **fields), actor="ada")
+        execute_again_if_asked(self.handler, command(order_id, **fields), actor="ada")
         self.run()
 
     def wait(self, **duration):

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from orderwright import commands as c
 from orderwright.entrypoints.web.dashboard.formatting import day
 from tests.kit.orders import order_document
+from tests.kit.repetitions import execute_again_if_asked
 from tests.kit.web.browser import ParsedPage
 
 MACHINERY = re.compile(
@@ -27,7 +28,7 @@ class Staff:
         self.pipeline.run_until_idle(deliver=False)
 
     def do(self, command):
-        self.pipeline.client.execute(command)
+        execute_again_if_asked(self.pipeline.client, command)
         self.pipeline.run_until_idle(deliver=False)
 
     def expect(self, sku, days):

@@ -141,7 +141,7 @@ def staff_refund_the_same_amount_twice(shop, number):
     ship(shop, number)
     shop.staff(f"payments refund {number} --amount 5.55")
     await_repaid(shop, number, 555)
-    shop.staff(f"payments refund {number} --amount 5.55")
+    shop.staff(f"payments refund {number} --amount 5.55 --key again")
     return 1110
 
 
@@ -181,7 +181,7 @@ def staff_withdraw_a_refund_that_is_being_paid(shop, number):
     with shop.paused(number, "after_paying", f"payments refund {number} --amount 5.55"):
         shop.staff(f"payments withdraw {number} 1")
     await_paused_refunds(shop, number)
-    shop.staff(f"payments refund {number} --amount 5.55")
+    shop.staff(f"payments refund {number} --amount 5.55 --key again")
     return 555
 
 

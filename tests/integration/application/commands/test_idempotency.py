@@ -1,13 +1,17 @@
 """Idempotency keys: their scope, conflicts, races, and keys stored by earlier releases."""
 
 from concurrent.futures import ThreadPoolExecutor
-from threading import Barrier
+from threading import Barrier, get_ident
+from unittest.mock import patch
 
 import pytest
 
+from orderwright import CommandRefused
+from orderwright.application.commands import handler, stock_handler
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.commands import AdjustStock, CancelOrder, CancelReason, HoldOrder, KeyConflict
 from orderwright.domain.order import CancellationRequested
+from orderwright.domain.process import Policy
 from tests.kit.orders import CUPS, NOON, eur, units
 from tests.kit.shop.pipeline import drive
 
@@ -58,6 +62,42 @@ def test_one_of_two_concurrent_requests_with_the_same_key_is_applied(shop, subje
 
     with ThreadPoolExecutor(2) as pool:
         assert sorted(pool.map(send, [2, quantity])) == ["applied", expected]
+
+
+@pytest.mark.parametrize("subject", ["order", "stock found", "stock lost", "allocated stock lost"])
+def test_one_of_two_concurrent_equal_requests_without_a_key_is_applied(shop, subject):
+    shop.receive("cup", 4)
+    shop.place_lines("o1", CUPS)
+    if subject == "allocated stock lost":
+        shop.worker(policy=Policy(sender="person"))
+        drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
+    both_read_the_history = Barrier(2, timeout=20)
+    waited = set()
+
+    def send(_):
+        command = AdjustStock("north", "cup", 2 if subject == "stock found" else -2, reason="count")
+        try:
+            return outcome(shop, CancelOrder("o1", lines={1: 1}) if subject == "order" else command, key="")
+        except CommandRefused as refusal:
+            return refusal.code
+
+    def then_wait(read):
+        def read_and_wait(*arguments):
+            found = read(*arguments)
+            if get_ident() not in waited:
+                waited.add(get_ident())
+                both_read_the_history.wait()
+            return found
+
+        return read_and_wait
+
+    with (
+        patch.object(handler, "find_equal_request", then_wait(handler.find_equal_request)),
+        patch.object(stock_handler, "with_repetition_doubt", then_wait(stock_handler.with_repetition_doubt)),
+        ThreadPoolExecutor(2) as pool,
+    ):
+        assert sorted(pool.map(send, range(2))) == ["applied", "confirmation_required"]
+    assert shop.stock().on_hand == {"order": 4, "stock found": 6}.get(subject, 2)
 
 
 def test_stacked_cancellations_keep_their_own_keys_and_add_up_to_the_total(shop):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from orderwright.application.commands.result import ConfirmationRequired
 from orderwright.commands import AdjustStock, ReportShortPick
 from orderwright.domain.process import Policy
 from tests.kit.orders import CUPS
@@ -23,11 +24,13 @@ def report(shop, quantity=1, key="", **options):
 
 def test_a_repeated_report_writes_off_nothing_more(shop):
     assert str(report(shop).effect) == "1 x cup, write off 79 x cup at north"
-    assert (report(shop).status, report(shop, parcel=1).status) == ("duplicate", "duplicate")
+    for parcel in (None, 1):
+        with pytest.raises(ConfirmationRequired):
+            report(shop, parcel=parcel)
     assert shop.stock().on_hand == 2
 
 
-@pytest.mark.parametrize("explicit", [{"additional": True}, {"key": "second"}])
+@pytest.mark.parametrize("explicit", [{"confirm": True}, {"key": "second"}])
 def test_a_second_shortage_can_be_reported_explicitly(shop, explicit):
     report(shop)
     assert report(shop, **explicit).applied
@@ -38,7 +41,8 @@ def test_a_repeat_does_not_apply_to_the_replacement_parcel(shop):
     report(shop, 3)
     shop.receive("cup", 50)
     drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2)
-    assert report(shop, 3).status == "duplicate"
+    with pytest.raises(ConfirmationRequired):
+        report(shop, 3)
     assert shop.stock().on_hand == 50
     assert report(shop, 3, parcel=2, confirm=True).applied
 

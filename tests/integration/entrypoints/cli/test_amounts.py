@@ -39,14 +39,11 @@ def test_a_customs_value_is_a_decimal(operator):
     assert '"unit_value":500' in operator.run("orders timeline o1 --json").stdout
 
 
-def test_a_repeated_refund_is_paid_and_names_the_earlier_one(paid):
-    assert "warning" not in paid.run("payments refund o1 --amount 5.00").stderr
-    assert "warning" not in paid.run("payments refund o1 --amount 4.00").stderr
-    assert "withdraw" not in paid.run("payments refund o1 --amount 5.00 --dry-run").stderr
-    repeated = paid.run("payments refund o1 --amount 5.00").stderr
-    assert "refund 3 was approved" in repeated
-    assert "warning: refund 1 has the same amount" in repeated
-    assert "orderwright payments withdraw o1 3" in repeated
+def test_a_repeated_refund_is_refused(paid):
+    paid.run("payments refund o1 --amount 5.00")
+    paid.run("payments refund o1 --amount 4.00")
+    assert "an equal request" in paid.run("payments refund o1 --amount 5.00", code=3).stderr
+    assert "refund 3 was approved" in paid.run("payments refund o1 --amount 5.00 --key again").stderr
 
 
 def test_a_refund_with_a_key_gets_no_warning(paid):

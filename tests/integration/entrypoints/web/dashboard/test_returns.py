@@ -81,8 +81,8 @@ def test_the_forms_say_whether_the_customer_gets_an_email(shop, make_dashboard, 
 
 
 def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop, admin, database):
-    for _ in range(3):
-        shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop")
+    for key in "abc":
+        shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop", key=key)
     catch_up(database)
     form = admin.get("/approve-return/1/o1")
     assert "Return 1 is approved." in admin.follow(admin.confirm(form))  # the form is the only confirmation

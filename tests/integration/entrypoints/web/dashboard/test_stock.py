@@ -63,13 +63,13 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff, d
     assert shop.stock("pot").on_hand == 7
 
 
-def test_a_large_loss_needs_the_checkbox_and_names_the_orders_that_lose_units(shop, staff):
+def test_a_large_loss_needs_confirmation_and_names_the_orders_that_lose_units(shop, staff):
     shop.receive("pot")
     shop.place("o1")
     drive(shop, lambda: shop.stock().allocated, shop.worker(steps=ALLOCATION), wake_ready_jobs=True)
-    refused = count(staff, quantity="0", packed_included="yes")
-    assert (refused.status_code, "from 50 to 0 is unusually large" in text(refused)) == (409, True)
-    review = staff.confirm(refused, confirm="on")
+    review = count(staff, quantity="0", packed_included="yes", confirm="on")  # the checkbox applies only to lines
+    assert "This may be a mistake: " in text(review)
+    assert "from 50 to 0 is unusually large" in text(review)
     assert ("These orders lose unitso1" in text(review), shop.stock().on_hand) == (True, 50)
     staff.follow(staff.confirm(review))
     assert shop.stock().on_hand == 0
