@@ -51,6 +51,11 @@ def clean_order_cell(cell: str) -> str:
     return "" if cell in _ORDER_PLACEHOLDERS else clean_cell(cell, is_escaped=cell[1:2].isdigit())
 
 
+def is_total_label(cell: str) -> bool:
+    """Return whether a cell is a label such as `Total` or `Grand Total`, which names no SKU or warehouse."""
+    return bool(TOTAL.fullmatch(cell) or PIVOT_TOTAL.fullmatch(cell))
+
+
 def describe_error_value(cell: str) -> str:
     """Return the problem if the cell holds the result of a failed formula, such as `#REF!`, or else an empty string."""
     if not _ERROR_VALUE.fullmatch(cell):

@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from orderwright.application.files.csv_cells import PIVOT_TOTAL, TOTAL, clean_cell
+from orderwright.application.files.csv_cells import clean_cell, is_total_label
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError, strip_invisible
 from orderwright.application.files.xlsx_reader import FORMATTED, UNCALCULATED, table_lines
 from orderwright.domain.errors import CommandRefused
@@ -157,7 +157,7 @@ class Table:
             if literal_quotes and header.delimiter == "\t":
                 lines = (_escape_quotes(line, len(header.names)) for line in lines)
             records = self._complete(header, self._records(header, lines), text, allow_footnote=allow_footnote)
-            yield header, _aligned(header, records, self._at)
+            yield header, self._without_suffixes(header, _aligned(header, records, self._at))
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
         finally:
@@ -177,9 +177,6 @@ class Table:
                 if self._max_rows is not None and count > self._max_rows:
                     problem = f"a file is limited to {self._max_rows:,} rows; split the file"
                     raise CommandRefused(problem, field=self._at(line))
-                for column in self._columns:
-                    if (index := header.indexes.get(column.name)) is not None and cells[index].endswith("]"):
-                        cells[index] = _workbook_value(column, cells[index], cells, self._at(line))
                 for index in header.numeric:
                     if _THREE_ZEROS.fullmatch(cells[index]):
                         if index not in has_decimals:
@@ -188,8 +185,19 @@ class Table:
                 raw = absent | {name: cells[index] for name, index in header.indexes.items()}
                 values = {name: clean_cell(cell) for name, cell in raw.items()}
                 unrecognized = [name for index, name in others if cells[index]]
-                starts_with_total = bool(TOTAL.fullmatch(cells[0]) or PIVOT_TOTAL.fullmatch(cells[0]))
-                yield Row(self._at(line), values, unrecognized, raw, starts_with_total)
+                yield Row(self._at(line), values, unrecognized, raw, is_total_label(cells[0]))
+
+    def _without_suffixes(
+        self, header: "Header", rows: Iterator[tuple[int, list[str]]]
+    ) -> Iterator[tuple[int, list[str]]]:
+        """Remove the suffixes that `XlsxLines` has added to numbers. Refuse a doubtful number in a column that is read."""
+        columns = [(header.indexes[column.name], column) for column in self._columns if column.name in header.indexes]
+        for line, cells in rows:
+            if "]" in "".join(cells):
+                for index, column in columns:
+                    _check_workbook_value(column, cells[index], cells, self._at(line))
+                cells[:] = ["" if cell.endswith(UNCALCULATED) else cell.removesuffix(FORMATTED) for cell in cells]
+            yield line, cells
 
     def _has_three_decimals(self, index: int) -> bool:
         """Return whether all numbers in a column end in `.000` or `,000`, and these are known to be decimals.
@@ -349,11 +357,8 @@ class Header(NamedTuple):
         return bool(self.numeric) and all(i < len(cells) and _NUMBER.fullmatch(cells[i].strip()) for i in self.numeric)
 
 
-def _workbook_value(column: Column, cell: str, row: Sequence[str], location: str) -> str:
-    """Remove the suffix that `XlsxLines` has added to a number, or refuse the number if it may be wrong."""
-    value = cell.removesuffix(FORMATTED).removesuffix(UNCALCULATED)
-    is_totals_row = TOTAL.fullmatch(next(filter(None, row)))
-    if cell.endswith(UNCALCULATED) and not is_totals_row:
+def _check_workbook_value(column: Column, cell: str, row: Sequence[str], location: str) -> None:
+    if cell.endswith(UNCALCULATED) and not is_total_label(next(filter(None, row))):
         raise CommandRefused(
             f"the `{column.header or column.name}` cell has a formula that was never calculated; open the workbook in "
             "a spreadsheet program, recalculate it and save it",
@@ -361,11 +366,10 @@ def _workbook_value(column: Column, cell: str, row: Sequence[str], location: str
         )
     if cell.endswith(FORMATTED) and column.is_sku:
         raise CommandRefused(
-            f"the SKU cell holds {value[:64]}, but its number format displays something else; enter the SKU as text, "
+            f"the SKU cell holds {cell.removesuffix(FORMATTED)[:64]}, but its number format displays something else; enter the SKU as text, "
             "or save the sheet as CSV to use the displayed SKUs",
             field=location,
         )
-    return value
 
 
 def _exact_matches(expected: str, names: Sequence[str], candidates: list[int]) -> list[int]:

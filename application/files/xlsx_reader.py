@@ -46,22 +46,24 @@ def table_lines(path: Path | MemoryFile, encoding: str | None = None) -> TextLin
     if path.is_file():
         with path.open("rb") as file:
             if file.read(4) in SIGNATURES:
-                return XlsxLines(path, strict=True)
+                return XlsxLines(path)
     return TextLines(path, encoding)
 
 
 class XlsxLines(TextLines):
     """Yields one line per row. Formulas give their saved results. Iteration raises `UnreadableTextError`.
 
-    `fractions` has the positions of the cells in the latest row that hold floating-point numbers. A line break in a
-    cell becomes a space. With `strict`, it becomes a tab, so that two values stay apart, and hidden rows are an error,
-    because a filter may or may not be meant to exclude them. `strict` also appends `FORMATTED` or `UNCALCULATED` to a
-    number that a spreadsheet would display differently, because only `Table` knows whether its column matters.
+    Hidden rows are an error, because a filter may or may not be meant to exclude them. A number that a spreadsheet
+    would display differently gets the suffix `FORMATTED` or `UNCALCULATED`, because only `Table` knows whether its
+    column matters. `fractions` has the positions of the cells in the latest row that hold floating-point numbers.
+
+    A line break in a cell becomes a tab, so that two values stay apart. With `has_orders`, it becomes a space in a cell
+    that has letters, such as an address.
     """
 
-    def __init__(self, path: Path | MemoryFile, sheet: str = "", *, strict: bool = False) -> None:
+    def __init__(self, path: Path | MemoryFile, sheet: str = "", *, has_orders: bool = False) -> None:
         super().__init__(path)
-        self._strict = strict
+        self._has_orders = has_orders
         self._sheet = sheet
         self.fractions: list[int] = []
 
@@ -77,9 +79,9 @@ class XlsxLines(TextLines):
                     reader.read_strings = lambda: None
                     reader.shared_strings = _LazyStrings(strings)
                     reader.read()
-                    reader.archive.refuses_hidden_rows = self._strict  # `read` has opened the other sheets too
+                    reader.archive.refuses_hidden_rows = True  # `read` has opened the other sheets too
                     workbook = reader.archive.read(reader.parser.workbook_part_name)
-                    reader.archive.marks_formulas = self._strict and bool(_NEEDS_CALCULATION.search(workbook))
+                    reader.archive.marks_formulas = bool(_NEEDS_CALCULATION.search(workbook))
                     yield from self._lines(self._select(reader.wb.worksheets))
             except UnreadableTextError:
                 raise
@@ -98,7 +100,8 @@ class XlsxLines(TextLines):
                 )
             self.fractions = [index for index, cell in enumerate(row) if isinstance(cell.value, float)]
             cells = [
-                "" if cell.value is None else _cell(cell.value, cell.number_format, strict=self._strict) for cell in row
+                "" if cell.value is None else _cell(cell.value, cell.number_format, joins_text=self._has_orders)
+                for cell in row
             ]
             yield ";".join(cells).rstrip(";")
 
@@ -108,7 +111,7 @@ class XlsxLines(TextLines):
             notice = (
                 f"only the first sheet, {visible[0].title!r}, was read; to read another sheet, make it the first one"
             )
-            notice += "" if self._strict else " or set `sheet` in a column mapping file"
+            notice += " or set `sheet` in a column mapping file" if self._has_orders else ""
             self.notices = [notice] if len(visible) > 1 else []
             return visible[0]
         for sheet in sheets:
@@ -201,7 +204,7 @@ def _check_size(file: BinaryIO, max_mb: int) -> None:
             raise UnreadableTextError(f"the workbook unpacks to more than {limit} MB of {noun}: save it as CSV")
 
 
-def _cell(value: object, number_format: str, *, strict: bool) -> str:
+def _cell(value: object, number_format: str, *, joins_text: bool) -> str:
     if isinstance(value, int | float) and not isinstance(value, bool):
         if "%" in number_format:
             return f"{value:%}"
@@ -209,7 +212,7 @@ def _cell(value: object, number_format: str, *, strict: bool) -> str:
             return f"{value:.10f}"
         # Spreadsheets keep 15 digits. A longer ID comes out in scientific notation, which callers reject.
         number = f"{round(value, 10):.15G}".zfill(0 if number_format.strip("0") else len(number_format))
-        is_formatted = strict and _FORMAT_LITERAL.search(_FORMAT_CODES.sub("", number_format))
+        is_formatted = _FORMAT_LITERAL.search(_FORMAT_CODES.sub("", number_format))
         return number + FORMATTED if is_formatted else number
-    line_break = "\t" if strict else " "
+    line_break = " " if joins_text and any(map(str.isalpha, str(value))) else "\t"
     return '"' + _LINE_BREAKS.sub(line_break, str(value)).replace('"', '""') + '"'

@@ -1,7 +1,7 @@
 """Read orders from a file that an online shop exported, and submit them to the fulfillment pipeline.
 
 If an order was imported earlier and has since changed in the shop, the importer flags the order for an operator to
-review.
+review. The same happens if the newer export was imported first; see `skipped_orders.py`.
 """
 
 import time
@@ -14,6 +14,7 @@ from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.skipped_orders import SkippedOrders
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, is_from_other_shop
 from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
@@ -36,6 +37,7 @@ _OTHER_ID = (
     "the order was already imported under another ID, which it keeps; use the same --id-prefix for every import "
     "from a shop. If this is another shop, give it a different `shop` name in its mapping"
 )
+_SEE_CHANGES = "see `orderwright attention list --kind shop_change`"
 _STILL_ACTIVE = "the version imported earlier is still active; to stop it, use `orderwright orders hold`"
 
 
@@ -45,6 +47,7 @@ class Importer:
 
     file: OrderFile
     intake: Acceptor
+    skipped: SkippedOrders
     handler: CommandHandler
     settings: SubmitSettings
     zone: tzinfo
@@ -77,14 +80,33 @@ class Importer:
         return tally.report()
 
     def _store(self, batch: ConvertedBatch) -> list[Outcome]:
+        self.skipped.record(order for _, order in batch.skipped)
         unknown = self._flag_unsubmitted(batch)  # first, so that cancellations are flagged even if intake is closed
-        outcomes = list(self.intake.accept([order.submission for order in batch.valid])) if batch.valid else []
+        outcomes = self._accept(batch) if batch.valid else []
         imported, _ = self._load(o.order_id for o in outcomes if o.order_id and not isinstance(o, Accepted))
         for index, order in enumerate(batch.valid):
             if placed := imported.get(outcomes[index].order_id or ""):
                 outcomes[index] = self._compare(order, placed, outcomes[index], batch.tally)
         for record, skipped in unknown:
             batch.warn_if_unshipped_items(record, skipped)
+        return outcomes
+
+    def _accept(self, batch: ConvertedBatch) -> list[Outcome]:
+        """Store the valid orders. Those that an export showed as cancelled, refunded or fulfilled start on hold."""
+        self.skipped.load([order.converted for order in batch.valid])
+        outcomes = list(self.intake.accept([order.submission for order in batch.valid]))
+        new = [
+            order.converted
+            for order, outcome in zip(batch.valid, outcomes, strict=True)
+            if isinstance(outcome, Accepted)
+        ]
+        for flag in self.skipped.load(new):
+            self.handler.execute(flag, actor="import")  # applies only if a concurrent import has just recorded it
+            batch.tally.flagged += 1
+            batch.tally.warn(
+                f"the order is on hold, because another export showed it as {flag.change.label}; {_SEE_CHANGES}",
+                flag.order_id,
+            )
         return outcomes
 
     def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:
@@ -143,7 +165,7 @@ class Importer:
             return
         view = self.handler.load_order(encode_id(command.order_id)).view
         if any(event.needs_review for event in view.process.shop_changes if event.change is command.change):
-            advice = "see `orderwright attention list --kind shop_change`"
+            advice = _SEE_CHANGES
         elif HoldPlaced.__name__ in result.events:
             advice = "its replacement is on hold; see `orderwright attention list --kind hold`"
         elif view.placed.cash_on_delivery and not has_shipped(view):

@@ -63,7 +63,13 @@ class TableMapping(BaseModel):
         mapped = [*self.order.values(), *self.line.values(), *self.ship_to.values(), *self.bill_to.values()]
         groups = [*mapped, *self.fees.values(), list(self.require), *map(list, self.skip.values())]
         return [
-            Column(name, required=name not in self.optional, numeric=name in self.line["quantity"], exact=True)
+            Column(
+                name,
+                required=name not in self.optional,
+                numeric=name in self.line["quantity"],
+                exact=True,
+                is_sku=name in self.line.get("sku", ()),
+            )
             for name in dict.fromkeys(name for names in groups for name in names)
         ]
 

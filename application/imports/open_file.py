@@ -47,7 +47,8 @@ def open_order_file(
             detected = detect_format(path, encoding)
             if mapping or shop == "amazon" or (detected == "table" and shop != "orderwright"):
                 is_xlsx = read_start(path).startswith(SIGNATURES)
-                text = XlsxLines(path, mapping.sheet if mapping else "") if is_xlsx else TextLines(path, encoding)
+                sheet = mapping.sheet if mapping else ""
+                text = XlsxLines(path, sheet, has_orders=True) if is_xlsx else TextLines(path, encoding)
                 file = TableFile(text, mapping or _detect_mapping(text, shop), options, groups)
             elif (shop or detected) in READERS:
                 file = JsonFile(path, shop or detected, encoding, options, groups)

@@ -49,7 +49,7 @@ class ImportedOrders:
             placed = candidates[stored_id]
             if times_conflict(order.ordered_at, placed.ordered_at) or is_from_other_shop(order.shop_order_id, placed):
                 continue
-            has_same_time = order.ordered_at == placed.ordered_at and _has_time_of_day(placed.ordered_at, self._zone)
+            has_same_time = order.ordered_at == placed.ordered_at and has_time_of_day(placed.ordered_at, self._zone)
             if has_same_time or has_same_shipment(placed):
                 return stored_id
         return order_id
@@ -67,7 +67,7 @@ def placement_command_id(placed: OrderPlaced, zone: tzinfo) -> str:
     For an imported order, it does not depend on the ID prefix. The store therefore accepts only one of two concurrent
     imports, and the other import finds the stored order when it retries.
     """
-    if placed.shop_order_number and _has_time_of_day(placed.ordered_at, zone):
+    if placed.shop_order_number and has_time_of_day(placed.ordered_at, zone):
         return f"place:{placed.shop}:{placed.shop_order_number}:{placed.shop_order_id}:{placed.ordered_at}"
     return f"place:{placed.order_id}"
 
@@ -82,6 +82,6 @@ def times_conflict(first: datetime | None, second: datetime | None) -> bool:
     return abs(first - second) >= timedelta(days=1)
 
 
-def _has_time_of_day(at: datetime | None, zone: tzinfo) -> bool:
+def has_time_of_day(at: datetime | None, zone: tzinfo) -> bool:
     """Return False for midnight, which is how a date without a time is stored."""
     return at is not None and time.min not in {at.astimezone(zone).time(), at.astimezone(UTC).time()}

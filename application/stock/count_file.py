@@ -41,8 +41,7 @@ from orderwright.application.stock.stock_csv import (
     StockRow,
     StockTable,
     describe_no_quantity,
-    units_in_sum,
-    units_of_total,
+    other_row,
 )
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -84,15 +83,17 @@ class CountFile:
     encoding: str | None = None
     warnings: list[str] = field(default_factory=list)
     rows_without_sku: int = 0
-    units_without_sku: int = 0
-    totals: list[tuple[str, int]] = field(default_factory=list)
+    totals: list[StockRow] = field(default_factory=list)
+    ignored: list[StockRow] = field(default_factory=list)
+    _layout: _Layout | None = None
 
     def __iter__(self) -> Iterator[StockRow]:
-        """Yield the rows, including negative ones and those with a `problem`.
+        """Yield the rows for `skip_totals`, including negative ones and those with a `problem`.
 
         Raise `CommandRefused` first if anything is invalid or ambiguous.
         """
         layout = _detect_layout(self.path, self.names, encoding=self.encoding, adds_reserved=self.reserved is not None)
+        self._layout = layout
         excludes_reserved = layout is not None and layout.excludes_reserved
         if self.reserved is not None and not excludes_reserved:
             naming = naming_advice(self.path, self.names.columns(SKU, COUNT))
@@ -118,16 +119,23 @@ class CountFile:
             )
             yield from table
             self.rows_without_sku = table.rows_without_sku
-            self.units_without_sku = table.units_without_sku
             self.totals = table.totals
-            return
+            self.ignored = table.ignored
+        else:
+            yield from self._export_rows(layout)
+
+    def select(self, rows: list[StockRow]) -> list[StockRow]:
+        """Select an export's locations and add the reserved units. The file's totals apply before these steps."""
+        if self._layout is None:
+            return rows
         reserved = dict(self.reserved or {})
-        rows = list(self._export_rows(layout))
-        for row in self._select(_mark_repeats(rows) if layout.is_shop else rows):
+        selected = []
+        for row in self._at_locations(_mark_repeats(rows) if self._layout.is_shop else rows):
             units = 0 if row.problem else reserved.pop(decode_id(row.sku), 0)
             if units:
                 self.warnings.append(f"{row.location}: added {units} x {decode_id(row.sku)} for the shop's open orders")
-            yield row._replace(units=row.units + units)
+            selected.append(row._replace(units=row.units + units))
+        return selected
 
     def _export_rows(self, layout: _Layout) -> Iterator[StockRow]:
         """Yield the stock of all places, with the place as the row's `warehouse`. Warn about each skipped row."""
@@ -161,9 +169,9 @@ class CountFile:
                         yield StockRow(record.location, place, encoded, 0, {}, reason)
                         continue
                 if TOTAL.fullmatch(sku):
-                    self.totals.append((sku, units_of_total(quantity)))
-                elif not sku or BLANK.fullmatch(sku):
-                    self.units_without_sku += units_in_sum(quantity)
+                    self.totals.append(other_row(record.location, place, sku, quantity))
+                elif reason:
+                    self.ignored.append(other_row(record.location, place, sku, quantity))
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     column = f", column {place[:40]!r}" if layout.has_location_columns else ""
@@ -176,7 +184,7 @@ class CountFile:
                 )
         self.warnings += table.warnings
 
-    def _select(self, rows: Sequence[StockRow]) -> list[StockRow]:
+    def _at_locations(self, rows: Sequence[StockRow]) -> list[StockRow]:
         """Give each row its warehouse. Several locations are added up only if the operator has selected them."""
         places = sorted({row.warehouse for row in rows})
         names = ", ".join(repr(place[:64]) for place in places[:20])

@@ -153,7 +153,6 @@ def _submit(
         cli.runtime() as runtime,
         _process_pool(cli, settings, export) if parallel else nullcontext() as pool,
     ):
-        intake = order_intake.intake(runtime, actor="cli")
         stop = threading.Event()
         size = None if export else _size(source)
         display = _progress_bar(size) if sys.stderr.isatty() else nullcontext(_progress_lines())
@@ -163,10 +162,9 @@ def _submit(
                 batches = export.batches(settings.batch) if export else source
                 report = submit_parallel(batches, pool, rejects=rejects, on_progress=show, stop=stop)
             elif export:
-                report = _importer(runtime, intake, export, settings).submit_all(
-                    rejects=rejects, on_progress=show, stop=stop
-                )
+                report = _importer(runtime, export, settings).submit_all(rejects=rejects, on_progress=show, stop=stop)
             else:
+                intake = order_intake.intake(runtime, actor="cli")
                 report = submit_lines(source, intake, settings, rejects=rejects, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
             cli.echo(
@@ -191,12 +189,21 @@ def _warn_without_worker(cli: Cli, runtime: "Runtime") -> None:
             )
 
 
-def _importer(runtime: "Runtime", intake: "Intake", export: "OrderFile", settings: "SubmitSettings") -> "Importer":
+def _importer(
+    runtime: "Runtime",
+    export: "OrderFile",
+    settings: "SubmitSettings",
+    before_storing: Callable[[], None] = lambda: None,
+) -> "Importer":
     from orderwright.application.imports.importer import Importer
+    from orderwright.application.imports.skipped_orders import SkippedOrders
+    from orderwright.entrypoints.bootstrap import order_intake
 
-    return Importer(
-        file=export, intake=intake, handler=runtime.handler(), settings=settings, zone=runtime.settings.zone
-    )
+    handler = runtime.handler()
+    zone = runtime.settings.zone
+    skipped = SkippedOrders(handler, zone)
+    intake = order_intake.intake(runtime, actor="cli", before_storing=before_storing, follow_up=skipped.hold)
+    return Importer(file=export, intake=intake, skipped=skipped, handler=handler, settings=settings, zone=zone)
 
 
 def _process_pool(
@@ -208,8 +215,10 @@ def _process_pool(
     @contextmanager
     def open_intake(before_storing: Callable[[], None]) -> "Iterator[Intake | Importer]":
         with Runtime(cli.settings) as runtime:
-            intake = order_intake.intake(runtime, actor="cli", before_storing=before_storing)
-            yield _importer(runtime, intake, export, settings) if export else intake
+            if export:
+                yield _importer(runtime, export, settings, before_storing)
+            else:
+                yield order_intake.intake(runtime, actor="cli", before_storing=before_storing)
 
     if count := process_count():
         with suppress(OSError):

@@ -55,7 +55,7 @@ def change_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.SHOP_CHANGE,
             key=key,
             tag=f"{change.label} in the shop",
-            problem=f"The order was {change.label} in the shop after its import",
+            problem=f"The order was {change.label} in the shop",
             action=advice,
             actions=tuple(actions),
         )

@@ -19,7 +19,7 @@ from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.loader import load
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockTable
+from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockTable, skip_totals
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
@@ -46,7 +46,8 @@ def export(path: Path) -> object:
 
 
 def counts(*locations: str, reserved: dict[str, int] | None = None) -> Read:
-    return lambda path: list(CountFile(path=path, warehouse="MAIN", locations=locations, reserved=reserved))
+    options = {"warehouse": "MAIN", "locations": locations, "reserved": reserved}
+    return lambda path: skip_totals(CountFile(path=path, **options), known=lambda _: ())
 
 
 def message(path: Path) -> object:

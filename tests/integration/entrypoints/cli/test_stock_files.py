@@ -58,9 +58,10 @@ def test_pivot_totals_and_subtotals_become_no_products_but_a_known_sku_counts(st
     assert levels(stock) == {"A": 50, "B": 50, "C": 50, "CUP": 7, "MUG": 6}
     stock("count MAIN --key pivot --yes", "sku;quantity\nCUP;5\nMUG;6\nGesamtergebnis;11\n")
     assert levels(stock) == {"A": 50, "B": 50, "C": 50, "CUP": 5, "MUG": 6}
-    stock("receive MAIN --delivery third", "sku,quantity\nMUG Total,1\n")
+    stock("receive MAIN --delivery third", "sku,quantity\nMUG Total,1\n", code=3)
+    stock("receive MAIN --delivery third", "sku,quantity\nMUG Total,1\nGrand Total,1\n")
     refusal = stock("count MAIN --key subtotals --yes", subtotals, code=3)  # no projector has run
-    assert "add up to 26 with such rows and to 19 without them, but the file has a total of 13" in refusal
+    assert "'Grand Total' is 13, but the rows that it covers add up to 19" in refusal
     stock("count MAIN --key corrected --yes", subtotals.replace("13", "19"))
     assert levels(stock) == {"A": 50, "B": 50, "C": 50, "CUP": 7, "MUG": 6, "MUG Total": 6}
 

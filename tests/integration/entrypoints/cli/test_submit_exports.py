@@ -7,11 +7,12 @@ from importlib.resources import files
 import pytest
 
 from orderwright import Client, NotFound, Refused
+from orderwright.application.intake.accept import Intake
 from orderwright.commands import FlagShopChange, ShopChange
 from orderwright.imports import from_shopify
 from tests.integration.entrypoints.cli.shop_operator import operator as cli  # noqa: F401 - a fixture
 from tests.kit.corpus import VALID_ORDER
-from tests.kit.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
+from tests.kit.imports.exports import SAMPLES, sample_rows, shopify_order, shopify_rows, woocommerce_order, write_rows
 
 
 @pytest.fixture
@@ -66,10 +67,75 @@ def test_a_cancellation_holds_the_order_and_is_listed_once(operator, submit):
     assert submit(shopify_rows({"Cancelled at": "2026-01-01"})) == {"skipped": {"cancelled": 1}}
     assert shipments(operator) == []
     [item] = operator.items()
-    assert item.problem == "The order was cancelled in the shop after its import"
+    assert item.problem == "The order was cancelled in the shop"
     operator.run(item.command)
     operator.work()
     assert [item.kind for item in operator.items()] == ["money_owed"]
+
+
+CANCELLED = shopify_rows({"Cancelled at": "2026-01-01", "Financial Status": "refunded"})
+
+
+@pytest.mark.parametrize(
+    ("newer", "older", "change"),
+    [
+        (CANCELLED, shopify_rows(), "cancelled"),
+        (shopify_order(financial_status="refunded"), shopify_rows({"Name": "1051"}), "refunded"),
+        (shopify_rows({"Fulfillment Status": "fulfilled"}), shopify_order(), "fulfilled"),
+        (shopify_order(financial_status="partially_refunded"), shopify_order(), "partially refunded"),
+        (woocommerce_order(status="completed"), woocommerce_order(), "fulfilled"),
+    ],
+)
+def test_an_older_export_holds_an_order_that_a_newer_one_skipped(operator, submit, newer, older, change):
+    assert list(submit(newer)) == ["skipped"]
+    assert submit(older) == {"accepted": 1, "flagged": 1}
+    assert submit(older) == {"already_known": 1}
+    assert shipments(operator) == []
+    assert [item.problem for item in operator.items()] == [f"The order was {change} in the shop"]
+
+
+def test_an_older_amazon_report_holds_a_cancelled_order(operator, tmp_path):
+    row = sample_rows("amazon.txt")[0]
+    for is_cancelled, flagged in (("true", 0), ("false", 1)):
+        path = write_rows(tmp_path / "report", [row | {"is-buyer-requested-cancellation": is_cancelled}], "utf-8", "\t")
+        assert json.loads(operator.run(f"submit {path} --json").stdout)["flagged"] == flagged
+
+
+def test_the_hold_is_stored_with_the_order_and_survives_a_replay_and_another_prefix(operator, submit, monkeypatch):
+    submit(CANCELLED)
+    operator.run("replay --yes")
+    monkeypatch.setattr(Intake, "_wake_workers", lambda *_: operator.work())
+    assert submit(shopify_rows(), "--id-prefix uk-") == {"accepted": 1, "flagged": 1}
+    assert shipments(operator) == []
+    operator.run("orders release 'uk-#1051'")
+    assert shipments(operator)
+
+
+def test_an_order_is_held_if_a_concurrent_import_skips_it(operator, submit, monkeypatch):
+    accept = Intake.accept
+
+    def accept_after_other_import(*arguments):
+        monkeypatch.setattr(Intake, "accept", accept)
+        submit(CANCELLED)
+        return accept(*arguments)
+
+    monkeypatch.setattr(Intake, "accept", accept_after_other_import)
+    submit(shopify_rows())
+    assert shipments(operator) == []
+
+
+@pytest.mark.parametrize(
+    ("skipped", "options"),
+    [
+        (CANCELLED, "--dry-run"),
+        (shopify_rows({"Financial Status": "pending"}), ""),
+        (shopify_rows({"Cancelled at": "2026-01-01", "Created at": "2025-02-03 04:05:06 +0000"}), "--id-prefix de-"),
+    ],
+    ids=["a dry run", "an unpaid order", "another shop's order"],
+)
+def test_other_skipped_orders_hold_nothing(submit, skipped, options):
+    submit(skipped, options)
+    assert submit(shopify_rows()) == {"accepted": 1}
 
 
 def test_a_cash_on_delivery_order_is_held_if_a_later_export_shows_it_as_paid(operator, submit):

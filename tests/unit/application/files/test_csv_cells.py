@@ -81,17 +81,9 @@ def test_a_count_skips_and_names_a_row_whose_sku_is_an_error_value(path, header,
     assert file.rows_without_sku == (uncounted if "sku,quantity" in header else 0)
 
 
-@pytest.mark.parametrize(
-    ("text", "cause"),
-    [
-        ("sku,quantity,shelf\nCUP,7,A\n#REF!,5,B", "line 3.*#REF!"),
-        ("warehouse,sku,quantity\nMAIN,CUP,7\nMAIN,#N/A,5\nMAIN,POT,2\nMAIN,Total,14", "line 5.*totals row"),
-        ("warehouse,sku,quantity\nMAIN,CUP,7\nMAIN,,5\nMAIN,POT,2\nMAIN,Total,9", "line 5.*totals row"),
-    ],
-)
-def test_a_skipped_row_hides_neither_a_further_shelf_nor_a_total(path, text, cause):
-    path.write_text(text)
-    with pytest.raises(CommandRefused, match=cause):
+def test_a_skipped_row_hides_no_further_shelf(path):
+    path.write_text("sku,quantity,shelf\nCUP,7,A\n#REF!,5,B")
+    with pytest.raises(CommandRefused, match=r"line 3.*#REF!"):
         list(CountFile(path=path, warehouse="MAIN"))
 
 

@@ -9,7 +9,7 @@ from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
 from orderwright.application.files import xlsx_reader
 from orderwright.application.reconcile.stock import read_count
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import ColumnNames
+from orderwright.application.stock.stock_csv import ColumnNames, skip_totals
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from tests.kit.stock_exports import (
@@ -33,7 +33,8 @@ def read(tmp_path):
     def read(text, warehouse="MAIN", **options):
         (tmp_path / "f.csv").write_bytes(text if isinstance(text, bytes) else text.encode())
         file = CountFile(path=tmp_path / "f.csv", warehouse=warehouse, **options)
-        rows = [f"{row.warehouse} {decode_id(row.sku)} {row.problem or row.units}" for row in file]
+        booked = skip_totals(file, known=lambda _: ())
+        rows = [f"{row.warehouse} {decode_id(row.sku)} {row.problem or row.units}" for row in booked]
         return rows, [warning.removeprefix(f"{file.path} ") for warning in file.warnings]
 
     return read

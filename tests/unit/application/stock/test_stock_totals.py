@@ -1,13 +1,14 @@
-"""A stock file's grand total decides whether a row such as `CUP Total` is a subtotal or a product."""
+"""A total in a stock file is skipped only if it equals the rows that it covers."""
 
 import random
+import sys
 from collections import Counter
 
 import pytest
 
 from orderwright.application.files.text_files import MemoryFile
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import StockTable, skip_totals, units_of_total
+from orderwright.application.stock.stock_csv import StockTable, other_row, skip_totals
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -30,7 +31,7 @@ def read(lines, header="sku,quantity", *, known=(), is_count=False):
     file = MemoryFile("\n".join([header, *lines.split(" / ")]).encode())
     warehouse = "" if header == WITH_WAREHOUSE else "N"
     table = CountFile(path=file, warehouse=warehouse) if is_count else StockTable(file, "quantity", warehouse=warehouse)
-    rows = skip_totals(table, known=lambda items: {sku for _, sku in items if sku in known})
+    rows = skip_totals(table, known=lambda items: {sku for _, sku in items if decode_id(sku) in known})
     return rows, table.warnings
 
 
@@ -48,7 +49,7 @@ def test_a_negative_total_is_read_in_each_notation(total):
 
 @pytest.mark.parametrize("total", ["120 (estimated)", "120.-", "120.\u2013", "120.00"])
 def test_other_parentheses_and_hyphens_are_no_sign(total):
-    assert units_of_total(total) == 120
+    assert other_row("line 2", "", "Total", total).units == 120
 
 
 @pytest.mark.parametrize(("subtotal", "total", "blank"), LABELS)
@@ -80,7 +81,6 @@ def test_all_rows_are_products_if_the_grand_total_includes_them(header, lines):
     ("header", "lines"),
     [
         ("sku,quantity", "A,3 / A Total,3 / Total,3.0000"),
-        ("sku,quantity", "A,3 / A Total,9 / Grand Total,3"),
         ("sku,quantity", "A,-3 / A Total,-3 / Total,-3"),
         ("sku,quantity", "A,3 / A Total,3 / (blank),5 / (blank) Total,5 / Grand Total,8"),
         ("sku,quantity", "A,3 / A Total,3 / ,5.00 / Grand Total,8.00"),
@@ -88,6 +88,8 @@ def test_all_rows_are_products_if_the_grand_total_includes_them(header, lines):
         ("sku,quantity", "A,3 / A Total,3 / ,2 / ,3 boxes / Grand Total,5"),
         ("name,sku,quantity", "Cup,A,3 / ,A Total,3 / Total,,3"),
         ("Internal Reference,quantity", "A,3 / A Total,3 / ,5 / Grand Total,8"),
+        (WITH_WAREHOUSE, "N,A,3 / N,#N/A,5 / N,Total,8"),
+        (WITH_WAREHOUSE, "N,A,3 / N,,5 / N,Total,3"),
         (WITH_WAREHOUSE, "N,A,3 / ,A Total,3 / N,#N/A,5 / ,#N/A Total,5 / Grand Total,,8"),
     ],
 )
@@ -103,6 +105,8 @@ def test_subtotals_are_skipped_if_the_grand_total_excludes_them(header, lines):
         "N,A Total,3 / N,A,1 / N,A,2 / N,B Total,4 / N,B,4",
         'N,A,600 / S,A,500 / ,A Total,"1,100" / N,B,0 / ,B Total,0.00',
         "N,A,1 / N,A,2 / N,A Total,3 / N Total,,3 / S,B,4 / S Total,,4",
+        "N,A,1 / N,A,2 / N,Total,3 / S,B,4 / S,Total,4",
+        "N,A,1 / N,A,2 / S,B,4 / N,Total,3 / S,Total,4",
     ],
 )
 def test_without_a_grand_total_exact_subtotals_are_skipped_if_one_adds_up_several_rows(lines):
@@ -114,9 +118,9 @@ def test_without_a_grand_total_exact_subtotals_are_skipped_if_one_adds_up_severa
     [
         ("N,Paste,12 / N,Paste Total,12 / N,Rinse,6 / N,Rinse Total,6", 3),
         ("N,Paste,5 / ,Paste Total,3", 3),
-        ("N,Paste,6 / N,Paste,6 / N,Paste Total,12 / N,Rinse,5 / N,Rinse Total,40", 4),
+        ("N,Paste,6 / N,Paste,6 / N,Paste Total,12 / N,Rinse,5 / N,Paste Total,40", 4),
         ("S,Paste,6 / N,Paste,6 / N,Paste Total,12", 4),
-        ("N,Paste Total,12 / N,Paste,6 / N,Mug,1 / N,Paste,6", 2),
+        ("N,Mug,1 / N,Paste Total,12", 3),
         ("N,Paste Total,4 / N,Paste,1 / N,Paste,3 / N,Paste Total,4", 2),
     ],
 )
@@ -132,9 +136,51 @@ def test_a_subtotal_is_recognized_if_its_sku_is_named_like_one_too(sku, subtotal
     assert products(f"{sku},2 / {subtotal},2 / Total,2") == [sku]
 
 
-def test_a_grand_total_that_matches_neither_sum_is_refused():
-    with pytest.raises(CommandRefused, match=r"line 3: 'MUG Total' .* 25 with .* 13 without .* total of 12; correct"):
-        products("MUG,7 / MUG Total,6 / POT,6 / POT Total,6 / Grand Total,12")
+@pytest.mark.parametrize("is_count", [False, True])
+@pytest.mark.parametrize(
+    ("header", "lines", "line"),
+    [
+        ("sku,quantity", "Paste,12 / Rinse,6 / Paste Total,30 / Grand Total,18", 4),
+        ("sku,quantity", "MUG,7 / MUG Total,6 / POT,6 / POT Total,6 / Grand Total,12", 3),
+        ("sku,quantity", "D1,12 / D2,60 / Grand Total,18", 4),
+        ("sku,quantity", "D1,12 / D2,60 / Gesamtergebnis,60", 4),
+        ("sku,quantity", "D1,12 / Total,0", 3),
+        ("sku,quantity", "Cups,12 / CUP-A,7 / CUP-B,5 / Subtotal,12 / Grand Total,12", 5),
+        (WITH_WAREHOUSE, "N,A,1 / N,Total,3", 3),
+        (WITH_WAREHOUSE, "N,A,1 / Total,A,3", 3),
+        (WITH_WAREHOUSE, "N,A,1 / S,A,2 / N Total,,2 / Grand Total,,3", 4),
+        (WITH_WAREHOUSE, "N,A,1 / S,A,2 / N,Total,1 / S,Total,1", 5),
+    ],
+)
+def test_a_total_that_contradicts_its_rows_refuses_the_file(header, lines, line, is_count):
+    with pytest.raises(CommandRefused) as refusal:
+        read(lines, header, is_count=is_count)
+    assert refusal.value.field == f"line {line}"
+
+
+def test_the_total_of_an_export_covers_all_locations_and_no_reserved_units(tmp_path):
+    path = tmp_path / "export.csv"
+    path.write_text("Internal Reference,Location,Quantity\nA,WH,3\nA,Shop,4\nTotal,,7\n")
+    file = CountFile(path=path, warehouse="N", locations=["WH"])
+    assert [row.units for row in skip_totals(file, known=lambda _: ())] == [3]
+    path.write_text("ID,Type,SKU,Stock\n1,simple,A,3\n,,Total,3\n")
+    file = CountFile(path=path, warehouse="N", reserved={"A": 2})
+    assert [row.units for row in skip_totals(file, known=lambda _: ())] == [5]
+
+
+def test_the_work_grows_linearly_with_the_warehouses_and_subtotals():
+    def calls(pairs):
+        events = Counter()
+        lines = " / ".join(f"W{n},C{n},1 / W{n},C{n} Total,1" for n in range(pairs))
+        sys.setprofile(lambda _frame, event, _argument: events.update([event]))
+        try:
+            with pytest.raises(CommandRefused):
+                read(lines, WITH_WAREHOUSE)
+        finally:
+            sys.setprofile(None)
+        return events["call"]
+
+    assert calls(400) < 4.5 * calls(100)
 
 
 @pytest.mark.parametrize("sku", ["A Total", "Gesamtergebnis"])
@@ -142,35 +188,22 @@ def test_a_known_sku_is_a_product(sku):
     assert products(f"A,1 / A,2 / {sku},3", known=[sku]) == ["A", "A", sku]
 
 
-def test_a_subtotal_of_no_other_row_is_a_product_with_a_warning():
-    rows, warnings = read("Pork Dim Sum,24 / Prawn Dim Sum,12 / Grand Total,36")
-    assert [row.units for row in rows] == [24, 12]
-    assert "'Pork Dim Sum' was read as a new product, although it may be a subtotal" in warnings
+def test_a_new_product_that_is_named_like_a_total_loads_beside_exact_subtotals_if_the_grand_total_includes_it():
+    lines = "Paste,12 / Paste Total,30 / Pork Dim Sum,2 / Rinse,6 / Rinse Total,6 / Grand Total,50"
+    assert products(lines) == ["Paste", "Paste Total", "Pork Dim Sum", "Rinse"]
 
 
-def test_without_a_grand_total_only_the_subtotals_of_two_known_skus_are_refused():
-    with pytest.raises(CommandRefused, match="only subtotals"):
-        products("A Total,1 / B Total,2 / C Total,3", known=["A", "B"])
-    assert products("A Total,1 / B Total,2", known=["A"]) == ["A Total", "B Total"]
+def test_other_names_with_the_word_total_need_no_grand_total():
+    assert products("TOTAL-5W30,1 / Paste Total 75ml,2") == ["TOTAL-5W30", "Paste Total 75ml"]
 
 
-def test_a_total_that_differs_causes_the_first_warning_if_no_row_is_doubtful():
-    rows, warnings = read("Cups,12 / CUP-A,7 / CUP-B,5 / Grand Total,12")
-    assert (len(rows), warnings[0]) == (3, "the file has a total of 12, but its products add up to 24")
+def test_a_total_is_not_booked_for_a_known_product_named_total():
+    with pytest.raises(CommandRefused, match="line 4: this looks like a totals row"):
+        products("N,A,1 / N,A,2 / N,Total,3 / S,A,5", WITH_WAREHOUSE, known=["Total"])
+    assert products("N,A,1 / N,Total,3", WITH_WAREHOUSE, known=["Total"]) == ["A", "Total"]
 
 
-def test_two_totals_that_add_up_to_the_rows_do_not_hide_a_booked_category():
-    _, warnings = read("Cups,12 / CUP-A,7 / CUP-B,5 / Subtotal,12 / Grand Total,12")
-    assert warnings[0] == "the file has a total of 12, but its products add up to 24"
-
-
-def test_a_total_that_names_a_warehouse_is_never_booked_silently():
-    with pytest.raises(CommandRefused, match="line 5: this looks like a totals row"):
-        products("N,A,1 / N,A,2 / N,A Total,3 / N,Total,3", WITH_WAREHOUSE)
-    assert "'Total' was read as a new product" in read("N,A,1 / N,Total,3", WITH_WAREHOUSE)[1][0]
-
-
-@pytest.mark.parametrize(("footer", "known"), [("Grand Total,,10", []), ("Grand Total,,5", ["Paste Total"])])
+@pytest.mark.parametrize(("footer", "known"), [("Grand Total,,10", []), ("Grand Total,,10", ["Paste Total"])])
 def test_a_product_below_a_merged_warehouse_cell_is_refused(footer, known):
     with pytest.raises(CommandRefused, match="line 3: warehouse is empty"):
         products(f"N,Paste,5 / ,Paste Total,5 / {footer}", WITH_WAREHOUSE, known=known)
@@ -182,63 +215,55 @@ def test_a_blank_row_that_equals_the_sum_is_no_total():
 
 
 def generate(rng):
-    """Return a file's rows as (SKU, units, is a product), the known SKUs, and the state of its grand total.
+    """Return a file's rows as (warehouse, SKU, units, is a product), the known SKUs, and the state of its grand total.
 
     Few different quantities make coincidences frequent. An edit after the export makes the totals stale.
     """
     subtotal, total, _ = rng.choice(LABELS)
     skus = rng.sample(["CUP", "MUG", "POT", "Paste", "Rinse", "Pork Dim Sum"], rng.randint(1, 4))
     skus += [subtotal.format(sku) for sku in skus if rng.random() < 0.2]
-    has_subtotals, are_above = rng.random() < 0.5, rng.random() < 0.2
+    has_subtotals, has_warehouse_totals, are_above = (rng.random() < share for share in (0.5, 0.3, 0.2))
     rows = []
-    for sku in sorted(skus):
-        group = [(sku, rng.choice([1, 2, 6, 12, 24]), True) for _ in range(rng.choice([1, 1, 2, 3]))]
-        sums = [(subtotal.format(sku), sum(units for _, units, _ in group), False)] if has_subtotals else []
-        rows += sums + group if are_above else group + sums
+    for warehouse in rng.choice(["N", "NS"]):
+        start = len(rows)
+        for sku in sorted(skus):
+            group = [(warehouse, sku, rng.choice([1, 2, 6, 12, 24]), True) for _ in range(rng.choice([1, 1, 2, 3]))]
+            sums = [(warehouse, subtotal.format(sku), product_units(group), False)] if has_subtotals else []
+            rows += sums + group if are_above else group + sums
+        if has_warehouse_totals:
+            cells = rng.choice([(warehouse, "Total"), (subtotal.format(warehouse), "")])
+            rows.append((*cells, product_units(rows[start:]), False))
     state = rng.choice(["correct", "correct", "missing", "stale"])
     if state != "missing":
-        rows.append((rng.choice([total, "Total"]), sum(units for _, units, is_product in rows if is_product), False))
+        rows.append((rng.choice([total, "Total"]), "", product_units(rows), False))
     if state == "stale":
-        index = rng.choice([index for index, row in enumerate(rows) if row[2]])
-        rows[index] = (rows[index][0], rows[index][1] + rng.choice([1, 6]), True)
+        index = rng.choice([index for index, row in enumerate(rows) if row[3]])
+        rows[index] = (*rows[index][:2], rows[index][2] + 1000, True)
     # The name cannot tell a known product from a subtotal, so no known SKU has the name of a subtotal in the file.
-    totals = {sku for sku, _, is_product in rows if not is_product}
+    totals = {sku for _, sku, _, is_product in rows if not is_product}
     return rows, [sku for sku in skus if sku not in totals and rng.random() < 0.5], state
 
 
-def outcome(rows, known, **options):
-    """Read a generated file, and return the worst thing that happened to one of its rows."""
-    try:
-        kept, warnings = read(" / ".join(f"{sku},{units}" for sku, units, _ in rows), known=known, **options)
-    except CommandRefused:
-        return "refused"
-    booked = {row.location for row in kept}
-    found = set()
-    for line, (sku, _, is_product) in enumerate(rows, 2):
-        if is_product and f"line {line}" not in booked:
-            is_reported = any(warning.startswith(f"line {line} ") for warning in warnings)
-            found.add("product skipped with a warning" if is_reported else "product lost")
-        elif not is_product and f"line {line}" in booked:
-            is_reported = any(repr(sku) in warning for warning in warnings)
-            found.add("total booked with a warning" if is_reported else "total booked silently")
-    worst_first = [
-        "product lost",
-        "total booked silently",
-        "product skipped with a warning",
-        "total booked with a warning",
-    ]
-    return min(found, key=worst_first.index, default="correct")
+def product_units(rows):
+    return sum(units for _, _, units, is_product in rows if is_product)
 
 
 @pytest.mark.parametrize("is_count", [False, True])
-def test_no_product_is_lost_and_no_total_is_booked_without_a_warning(is_count):
+def test_a_file_books_exactly_its_products_or_is_refused(is_count):
     rng = random.Random(random.getrandbits(32))
-    outcomes = Counter()
+    loaded = 0
     for _ in range(500):
         rows, known, state = generate(rng)
-        result = outcome(rows, known, is_count=is_count)
-        assert result not in {"product lost", "total booked silently"}, (rows, known)
-        if state == "correct":
-            assert result in {"correct", "refused"}, (rows, known)
-        outcomes[result] += 1
-    assert outcomes["correct"] > 250
+        expected = [row[:3] for row in rows if row[3]]
+        lines = " / ".join(f"{warehouse},{sku},{units}" for warehouse, sku, units, _ in rows)
+        has_plain_names = {sku for _, sku, _ in expected} <= {"CUP", "MUG", "POT", "Paste", "Rinse", "Pork Dim Sum"}
+        try:
+            booked, _ = read(lines, WITH_WAREHOUSE, known=known, is_count=is_count)
+        except CommandRefused:
+            assert not (state == "correct" and has_plain_names), (lines, known)
+            continue
+        assert state != "stale", (lines, known)
+        if state == "correct" or has_plain_names:  # otherwise, a new `CUP Total` can equal the rows of `CUP` by chance
+            assert [(row.warehouse, row.label, row.units) for row in booked] == expected, (lines, known)
+        loaded += 1
+    assert loaded > 200

@@ -74,6 +74,8 @@ def test_the_totals_of_a_pasted_pivot_table_are_skipped(shop, staff):
     preview = text(review(staff, "receive", "cup\t4\ncup\t1\ncup Total\t5\nGesamtergebnis\t5", delivery="D1"))
     assert "Add 5 units of 1 SKU at north" in preview
     assert preview.count("was skipped as a totals row") == 2
+    refusal = text(review(staff, "receive", "cup\t12\npot\t60\nGrand Total\t18", delivery="D2"))
+    assert "is 18, but the rows that it covers add up to 72" in refusal
 
 
 def test_a_pasted_delivery_shows_names_changes_and_skipped_lines_and_is_booked_once(shop, staff):
