@@ -80,6 +80,8 @@ STATEMENTS: dict[str, set[str]] = {
     "SELECT count(*) FROM step_runs": {"writer", "reader"},
     "SELECT body FROM dead_letters": {"writer", "reader"},
     "DELETE FROM dead_letters": set(),
+    "INSERT INTO commands (id) VALUES ('c') ON CONFLICT DO NOTHING": {"writer"},
+    "SELECT id FROM commands": {"writer", "reader"},
     "SELECT wrapped FROM person_keys": {"keys"},
     "UPDATE person_keys SET wrapped = wrapped": {"keys"},
     "DELETE FROM person_keys": set(),

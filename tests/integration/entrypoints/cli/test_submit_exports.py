@@ -80,7 +80,7 @@ CANCELLED = shopify_rows({"Cancelled at": "2026-01-01", "Financial Status": "ref
     ("newer", "older", "change"),
     [
         (CANCELLED, shopify_rows(), "cancelled"),
-        (shopify_order(financial_status="refunded"), shopify_rows({"Name": "1051"}), "refunded"),
+        (shopify_order(financial_status="refunded"), [row | {"Name": "1051"} for row in shopify_rows()], "refunded"),
         (shopify_rows({"Fulfillment Status": "fulfilled"}), shopify_order(), "fulfilled"),
         (shopify_order(financial_status="partially_refunded"), shopify_order(), "partially refunded"),
         (woocommerce_order(status="completed"), woocommerce_order(), "fulfilled"),
@@ -88,8 +88,8 @@ CANCELLED = shopify_rows({"Cancelled at": "2026-01-01", "Financial Status": "ref
 )
 def test_an_older_export_holds_an_order_that_a_newer_one_skipped(operator, submit, newer, older, change):
     assert list(submit(newer)) == ["skipped"]
-    assert submit(older) == {"accepted": 1, "flagged": 1}
-    assert submit(older) == {"already_known": 1}
+    assert submit(older, "--sku-from-name") == {"accepted": 1, "flagged": 1}
+    assert submit(older, "--sku-from-name") == {"already_known": 1}
     assert shipments(operator) == []
     assert [item.problem for item in operator.items()] == [f"The order was {change} in the shop"]
 
@@ -103,7 +103,7 @@ def test_an_older_amazon_report_holds_a_cancelled_order(operator, tmp_path):
 
 def test_the_hold_is_stored_with_the_order_and_survives_a_replay_and_another_prefix(operator, submit, monkeypatch):
     submit(CANCELLED)
-    operator.run("replay --yes")
+    operator.run("replay")
     monkeypatch.setattr(Intake, "_wake_workers", lambda *_: operator.work())
     assert submit(shopify_rows(), "--id-prefix uk-") == {"accepted": 1, "flagged": 1}
     assert shipments(operator) == []
@@ -237,7 +237,7 @@ def test_mappings_with_different_shop_names_keep_identical_orders_apart(submit, 
     cancelled, unnormalized = {"Cancelled at": "2026-01-02"}, " Cafe\u0301 "
     assert submit_as(unnormalized, "a-") == {"accepted": 1}
     assert "flagged" not in submit_as("South", "b-", cancelled)
-    assert submit_as("South", "b-") == {"accepted": 1}
+    assert submit_as("South", "b-") == {"accepted": 1, "flagged": 1}
     assert submit_as(unnormalized, "new-", cancelled)["flagged"] == 1
 
 
