@@ -60,7 +60,9 @@ def _check_payment_preconditions(view: OrderView, stream: str, event: object) ->
         assert not (view.payment.open and view.payment.open.unknown), f"{stream}: {event} with an unknown payment"
     if isinstance(event, (*PICKING, fulfillments.HandedOver)):
         assert view.payment.authorized, f"{stream}: {event} without an authorization"
-    if isinstance(event, (payments.AuthorizationStarted, orders.FulfillmentPlanned)) and view.order.placed:
+    # A paid preorder is authorized at once, for no amount, so that it can reserve its units.
+    authorizes_money = isinstance(event, payments.AuthorizationStarted) and event.amount.amount
+    if (authorizes_money or isinstance(event, orders.FulfillmentPlanned)) and view.order.placed:
         nothing_to_plan = not view.order.to_plan()
         assert nothing_to_plan or event.at >= (view.order.placed.not_before or event.at), (
             f"{stream}: {event} before the preorder date"
