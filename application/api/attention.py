@@ -7,9 +7,8 @@ from orderwright.application.api.scopes import Scope
 from orderwright.application.order_views import read_originals, view_of
 from orderwright.application.projections.dismissals import with_current_dismissals
 from orderwright.domain.errors import NotFound
-from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.attention_item import ActionName, Item
-from orderwright.domain.process.payments.money_owed import needs_review
+from orderwright.domain.process.payments.money_owed import has_storefront_debt, may_have_lost_repayments, needs_review
 
 _OPERATIONS_WITH_ITEM = {
     ActionName.SETTLE: "settle_money_owed",
@@ -27,10 +26,12 @@ def list_attention_items(context: Context, *, order_id: Id) -> tuple[AttentionIt
         raise NotFound(f"there is no order {order_id}")
     view = read_originals(backend.store, view_of(encoded, events))
     view = with_current_dismissals(view, events)
-    return tuple(_public_item(item, view) for item in backend.attention_items(view))
+    restore = backend.store.latest_restore() if has_storefront_debt(view) else None
+    may_repay = not needs_review(view) and not may_have_lost_repayments(view, restore)
+    return tuple(_public_item(item, may_repay=may_repay) for item in backend.attention_items(view))
 
 
-def _public_item(item: Item, view: OrderView) -> AttentionItem:
+def _public_item(item: Item, *, may_repay: bool) -> AttentionItem:
     advised = {action.name for action in item.actions if action.item == item.key}
     return AttentionItem(
         item=item.key,
@@ -40,7 +41,7 @@ def _public_item(item: Item, view: OrderView) -> AttentionItem:
         problem=str(item.problem),
         action=str(item.action),
         operations=tuple(operation for name, operation in _OPERATIONS_WITH_ITEM.items() if name in advised),
-        needs_review=item.debt != "outside" or needs_review(view),
+        needs_review=not (item.debt == "outside" and may_repay),
     )
 
 

@@ -167,7 +167,7 @@ class AttentionItem(PublicModel):
     operations: tuple[str, ...]
     """The advised operations that take the key: `settle_money_owed`, `decide_refund` or `dismiss_item`."""
     needs_review: bool
-    """False only for money that is owed outside the gateway, and that a program may repay without asking staff."""
+    """False only for money that is owed outside the gateway, and that the storefront is to repay now."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -82,7 +82,7 @@ _UNKNOWN_OUTCOME = """The outcome of the {step}{about} for order {order} is unkn
 the request was sent, but no valid response arrived.{key}
 - If it happened, {did}. Look it up at the external service and record it:
     orderwright dlq resolve {id} --happened --reference <the service's ID for it> --reason <how you know>
-{taken}- If it did not, {did_not}. Record that, so that it can restart with a new idempotency key:
+{taken}- If it did not, {did_not}. Record that. The worker keeps the idempotency key while the request may still arrive:
     orderwright dlq resolve {id} --did-not-happen --reason <how you know>
 - If you cannot tell, retry. The worker looks up the key first and resends only if the service has no record of it:
     orderwright dlq retry {id} --reason <why now>

@@ -52,10 +52,11 @@ class Retry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GiveUp:
-    """Dead-letter the job. `unknown` records that the external service may have executed the request."""
+    """Dead-letter the job. `StepFailed` defines `unknown` and `is_permanent`."""
 
     reason: str
     unknown: bool = False
+    is_permanent: bool = False
 
     def to_event(self, job: Job, at: datetime) -> StepFailed:
         return StepFailed(
@@ -66,6 +67,7 @@ class GiveUp:
             reason=self.reason,
             at=at,
             unknown=self.unknown,
+            is_permanent=self.is_permanent,
         )
 
 
@@ -123,7 +125,8 @@ class RetryDecider:
     def decide(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
         """Return when to retry the job, or `GiveUp` if it needs an operator."""
         if isinstance(error, (errors.Poison, errors.CommandRefused)):
-            return GiveUp(reason=_describe(error), unknown=isinstance(error, (errors.KeyExpired, errors.Incident)))
+            is_unknown = isinstance(error, (errors.KeyExpired, errors.Incident))
+            return GiveUp(reason=_describe(error), unknown=is_unknown, is_permanent=True)
         if isinstance(error, (errors.BreakerOpen, errors.InsufficientFunds, errors.RateLimited, errors.StepPaused)):
             return self._postpone(error, job)
         if isinstance(error, errors.StepMissing):
@@ -155,7 +158,7 @@ class RetryDecider:
         may_wait = policy.waits_for_recovery and not policy.is_past_deadline(job, now)
         if may_wait and may_be_outage:
             return self._retry(error, job, counts=False)
-        return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
+        return GiveUp(reason=_describe(error), unknown=_may_have_happened(error), is_permanent=remembered)
 
     def _repeat_once(self, error: errors.OutcomeUnknown, job: Job, now: datetime) -> Retry | GiveUp:
         """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""

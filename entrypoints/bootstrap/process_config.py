@@ -144,6 +144,7 @@ def policy(settings: Settings) -> Policy:
         hold_rule=HoldRule(settings.hold_rule) if settings.hold_rule else None,
         warehouse_rule=WarehouseRule(settings.warehouse_rule) if settings.warehouse_rule else None,
         has_custom_steps=bool(settings.custom_steps),
+        storefront_repays=settings.repaid_by == "storefront",
         one_capture=settings.one_capture,
         amount_steps=payments.amount_steps(),
         cancel_unpaid=settings.unpaid_remainder == "cancel",

@@ -28,8 +28,8 @@ class PaymentChange(ActorPayload, frozen=True, kw_only=True):
 class MoneyOwed(ActorPayload, frozen=True, kw_only=True):
     """`amount` is all that is still open, in minor units, and `item` is the key for `settle-money-owed`.
 
-    If nothing is owed any longer, they are 0 and null. **With `needs_review`, repay nothing automatically**: the amount
-    may be too high, or staff or a shop may be repaying it. The order's needs-attention item tells staff what to do.
+    If nothing is owed any longer, they are 0 and null. `needs_review` is false only if the storefront is to repay the
+    amount now, which requires the setting `repaid_by`. Otherwise, the order's needs-attention item tells staff what to do.
     """
 
     amount: int

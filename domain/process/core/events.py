@@ -60,8 +60,11 @@ class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     """A step failed permanently, and the worker created a dead letter.
 
     The job stays in the job queue, and an operator can retry it. `unknown` is true if the step's call to an external
-    service may have taken effect. Older events lack this field, and it defaults to false.
+    service may have taken effect. Older events lack this field, and it defaults to false. `is_permanent` is true if
+    the same request would fail again, for example because the service rejected it or has stored an error for its key.
     """
+
+    SCHEMA = 2
 
     step: Step
     part: int
@@ -70,6 +73,7 @@ class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     reason: str
     at: datetime
     unknown: bool = False
+    is_permanent: bool = False
 
     def _summary(self) -> str:
         return f"{_format_job(self)} failed after {format_count(self.attempts, 'attempt')}"

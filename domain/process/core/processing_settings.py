@@ -87,6 +87,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     """Whether a token without a `paid_before` prefix may also name a checkout payment, which only a sync can tell."""
     has_gateway: bool = True
     """Whether a payment gateway is configured. Without one, the shop takes every payment itself."""
+    storefront_repays: bool = False
+    """Whether the storefront, instead of staff, repays what new orders come to owe outside the gateway."""
     sync_payments: bool = False
     """Whether the gateway can report a payment's current state."""
     polls_payment_events: bool = False

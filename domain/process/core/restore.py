@@ -41,7 +41,12 @@ class Restore(Struct, frozen=True, kw_only=True):
 
     def is_later_than_order(self, placed: OrderPlaced) -> bool:
         """Return whether the customer is known to have ordered before the restore."""
-        return min(placed.ordered_at or placed.placed_at, placed.placed_at) < self.at or placed.order_id in self.listed
+        return was_ordered_before(placed, self.at) or placed.order_id in self.listed
+
+
+def was_ordered_before(placed: OrderPlaced, time: datetime) -> bool:
+    """Return whether the order is older. A lost order that the shop submits again shows that only by `ordered_at`."""
+    return min(placed.ordered_at or placed.placed_at, placed.placed_at) < time
 
 
 def expects_resubmissions(restore: Restore | None, now: datetime) -> bool:

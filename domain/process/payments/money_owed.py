@@ -3,6 +3,9 @@
 Besides a failed refund of Orderwright's own, there are three debts: an `overpayment`, an `external_refund` that was
 made directly at the payment provider and failed, and `outside` money, which was not paid through the gateway.
 `process.settled` holds what is recorded as repaid or kept of each.
+
+An outside debt has one payer: staff, a shop connector or the storefront. The order's events alone decide which, so all
+processes and read models agree, whatever their settings are.
 """
 
 from collections.abc import Iterator
@@ -13,6 +16,7 @@ from orderwright.domain.process.accounts.balance import balance, beyond_gateway,
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.restore import Restore, was_ordered_before
 from orderwright.domain.process.payments.earlier_refunds import open_questions
 from orderwright.domain.process.payments.refund_attention import unpaid_refund_items, wait_for_payment
 from orderwright.domain.process.payments.refund_limits import refund_limit
@@ -95,10 +99,34 @@ def owed_by_choice(view: OrderView) -> int:
     return sum(unpaid[refund.number] for refund in approved_refunds(view) if refund.outside_gateway)
 
 
+def is_left_to_storefront(view: OrderView) -> bool:
+    """Return whether the storefront repays the outside debt, so that staff must not.
+
+    Staff repay cash on delivery, their own store credit, and orders that a shop has changed or connected. They also
+    repay orders from before a restore, which may have lost a repayment. That has no time limit, because a limit would
+    return a debt to the storefront while staff are paying it.
+    """
+    placed = view.placed
+    if not placed.storefront_repays or placed.cash_on_delivery:
+        return False
+    restored_at = view.process.recovery.restored_at
+    if restored_at and was_ordered_before(placed, restored_at):
+        return False
+    return payer.repayments(view).is_by_staff and not owed_by_choice(view)
+
+
+def has_storefront_debt(view: OrderView) -> bool:
+    return is_left_to_storefront(view) and outside_account(view).owed_to_customer > 0
+
+
+def may_have_lost_repayments(view: OrderView, restore: Restore | None) -> bool:
+    """Return whether a recovery check has yet to move the storefront's debt to staff."""
+    return restore is not None and was_ordered_before(view.placed, restore.at) and has_storefront_debt(view)
+
+
 def needs_review(view: OrderView) -> bool:
-    """Return whether the advice for the outside debt says more than to repay it, so that no program may do so unasked."""
-    is_known_to_shop = not payer.repayments(view).is_by_staff
-    return bool(is_known_to_shop or _may_be_lowered(view) or owed_by_choice(view) or _is_cash_open(view))
+    """Return whether no program may repay the outside debt now: it has another payer, or its amount is uncertain."""
+    return not is_left_to_storefront(view) or _may_be_lowered(view) or view.process.recovery.requested_at is not None
 
 
 def _may_be_lowered(view: OrderView) -> bool:
@@ -113,18 +141,23 @@ def _checks_before_repaying(view: OrderView) -> Iterator[str]:
     if _may_be_lowered(view):
         yield "First decide whether to deduct or ignore the earlier refund, because that can lower this amount. "
     by_choice = owed_by_choice(view)
+    is_only_by_choice = by_choice >= outside_account(view).owed_to_customer
+    if view.placed.storefront_repays and not (is_left_to_storefront(view) or is_only_by_choice):
+        yield "Your storefront will not repay this, but may already have repaid some of it. Record those refunds first. "
     if not by_choice:
         return
     if view.payment.has_open_dispute():
         yield "Give nothing back that a dispute may return. "
     if view.payment.needs_sync():
         yield "Give nothing back until Orderwright has read the payment from the payment provider. "
-    if by_choice < outside_account(view).owed_to_customer:
+    if not is_only_by_choice:
         yield Text("You chose to repay ", view.money(by_choice), " of it yourself, for example as store credit. ")
 
 
 def _outside_advice(view: OrderView) -> str:
     """Return how to pay back money that was not paid through the gateway."""
+    if is_left_to_storefront(view):
+        return "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check why."
     account = outside_account(view)
     by_choice = owed_by_choice(view) >= account.owed_to_customer
     if advice := repayment_advice(view, by_choice=by_choice):

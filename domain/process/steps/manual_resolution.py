@@ -3,7 +3,8 @@
 This applies to external service calls with an unknown result, and to parcels that are stuck in transit.
 
 A call that succeeded gets the same events as with a successful response. After a call that had no effect, the operator
-can cancel the order, or retry the call with a new idempotency key.
+can cancel the order, or retry the call with a new idempotency key. `DeadLetterManager.resolve` records that only if the
+request can no longer arrive.
 """
 
 from orderwright.domain import payment as payments

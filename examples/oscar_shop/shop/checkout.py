@@ -42,6 +42,7 @@ def to_document(order):
         "order_id": str(order.number),
         "customer_id": str(order.user_id) if order.user_id else None,
         "email": order.email,
+        "ordered_at": order.date_placed.isoformat(),
         "currency": order.currency,
         "shipping": to_minor(order.shipping_incl_tax, order.currency),
         "total": total,

@@ -51,11 +51,6 @@ def plan(order, owed):
     current = open_item(order)
     if current is None or current.item != owed["item"] or current.needs_review:
         return False
-    if order.refunds.filter(item=current.item).exists():  # Orderwright was restored from a backup, and lost the record
-        order.notes.get_or_create(
-            message=f"Refunds are paused, because {current.item} was already paid. Record it in Orderwright."
-        )
-        return False
     amount = max(0, current.amount - fee_to_keep(order))
     order.refunds.create(key=uuid4().hex, item=current.item, amount=amount, keep_rest=amount < current.amount)
     return True

@@ -30,9 +30,15 @@ ORDER = "orderwright_order"
 KEY = "orderwright_key"
 REQUEST = "orderwright_request"
 """The `request_digest` of a refund."""
-# Stripe allows only 50 fields per object (docs.stripe.com/api/metadata), so each capture overwrites this one field.
-# That is safe because an order has only one payment request in progress at a time.
 CAPTURE = "orderwright_capture"
+"""The key and amount of the payment's latest capture. Each capture overwrites it."""
+CAPTURES = "orderwright_captures"
+"""The `short_tag` of each capture that left the payment open, separated by spaces.
+
+Stripe allows 50 captures of a payment, but only 50 metadata fields of 500 characters (docs.stripe.com/metadata), so
+the tags share one field. An order has one payment request in progress at a time, so no two captures extend it at once.
+"""
+MAX_CAPTURES = 50
 EXPECTED = "orderwright_expected_by"
 """The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""
 
@@ -42,6 +48,19 @@ _CHECK_KEY = re.compile(r"check-[0-9a-f]{32}[:+]")  # see `CheckRunner.new_order
 def to_stripe_key(key: str) -> str:
     """Hash an idempotency key that exceeds Stripe's length limit, as keys of non-Latin order IDs can."""
     return key if len(key) <= MAX_KEY_LENGTH else f"sha256:{sha256(key.encode()).hexdigest()}"
+
+
+def short_tag(capture_tag: str) -> str:
+    """Shorten a value of `CAPTURE`, so that the tags of 50 captures fit into `CAPTURES`."""
+    return sha256(capture_tag.encode()).hexdigest()[:9]
+
+
+def capture_tags(metadata: Mapping[str, str]) -> list[str]:
+    """Return the short tags of a payment's captures, oldest first. Releases up to 0.11.0 set only `CAPTURE`."""
+    tags = metadata.get(CAPTURES, "").split()
+    if CAPTURE in metadata:
+        tags.append(short_tag(metadata[CAPTURE]))
+    return list(dict.fromkeys(tags))
 
 
 def authorization_fields(order_id: str, key: str) -> dict[str, str]:

@@ -6,6 +6,8 @@ from orderwright.infrastructure.simulator.stripe.customers import get_card, opti
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
+MAX_CAPTURES = 50  # /payments/multicapture
+MAX_METADATA_KEYS = 50  # /metadata
 CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}
 
 
@@ -48,7 +50,7 @@ def create(store: ObjectStore, body: request_bodies.CreateIntent) -> StripeObjec
 
 def update(store: ObjectStore, object_id: str, body: request_bodies.UpdateIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
-    intent["metadata"].update(body.metadata)
+    intent["metadata"] = _merged_metadata(intent, body.metadata)
     return intent
 
 
@@ -88,9 +90,13 @@ def capture(store: ObjectStore, object_id: str, body: request_bodies.CaptureInte
         raise invalid_request(
             "final_capture=false needs multicapture, which this payment does not have", param="final_capture"
         )
+    if amount and store.captures[object_id] >= MAX_CAPTURES:  # Stripe does not document this error
+        raise invalid_request(f"A PaymentIntent can be captured at most {MAX_CAPTURES} times")
+    metadata = _merged_metadata(intent, body.metadata)
     if amount:
         line_items.capture(store, intent, body, amount)
-    intent["metadata"].update(body.metadata)
+    intent["metadata"] = metadata
+    store.captures[object_id] += 1
     charge["amount_captured"] += amount
     intent["amount_received"] += amount
     if body.final_capture or amount == intent["amount_capturable"]:
@@ -137,6 +143,13 @@ def check_card_features(store: ObjectStore, options: StripeObject) -> None:
         raise invalid_request(
             "This account is not eligible for the requested card features.", code="payment_intent_invalid_parameter"
         )
+
+
+def _merged_metadata(intent: StripeObject, changes: dict[str, str]) -> dict[str, str]:
+    merged = {**intent["metadata"], **changes}
+    if len(merged) > MAX_METADATA_KEYS:
+        raise invalid_request(f"An object can have at most {MAX_METADATA_KEYS} metadata keys", param="metadata")
+    return merged
 
 
 def _requests_multicapture(options: StripeObject) -> bool:

@@ -1,7 +1,7 @@
 """Keeps the fake Stripe server's data, such as payments and refunds, in memory."""
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from secrets import token_hex
@@ -30,6 +30,7 @@ class ObjectStore:
     cards: dict[str, Card] = field(default_factory=dict)
     released: dict[str, int] = field(default_factory=dict)  # by charge, the uncaptured part of `amount_refunded`
     amount_details: dict[str, dict[str, int]] = field(default_factory=dict)  # by intent, `AmountDetails.amounts()`
+    captures: Counter[str] = field(default_factory=Counter)  # by intent
     request: StripeObject = field(default_factory=dict)
 
     def now(self) -> int:

@@ -15,6 +15,7 @@ from tests.kit.shop.storefront import TOTAL, place_paid_order, webhooks
 @pytest.fixture
 def shop():
     with closing(Shop()) as shop:
+        shop.restart(storefront_repays=True)
         shop.fill(cup=9)
         yield shop
 
@@ -52,27 +53,6 @@ def test_each_change_states_the_whole_open_amount_and_its_item(shop):
         (0, None),
     ]
     assert set(owed(shop, "currency", "needs_review")) == {("EUR", False)}
-
-
-CANCEL_ONE = c.CancelOrder("o1", lines={1: 1})
-
-
-def repay(item, amount, **options):
-    return c.SettleMoneyOwed("o1", item=item, amount=amount, note="paid", **options)
-
-
-@pytest.mark.parametrize(
-    ("commands", "still_owed"),
-    [
-        ([CANCEL_ONE, repay("outside-1111", 1011, keep_rest=True), CANCEL_ONE, repay("outside-2222-1", 1111)], 0),
-        ([CANCEL_ONE, CANCEL_ONE, repay("outside-2222", 1011), repay("outside-2222-1", 1111)], 100),
-    ],
-)
-def test_a_fee_stays_kept_after_a_restore_only_if_its_refund_precedes_later_changes(shop, commands, still_owed):
-    place_paid_order(shop)
-    for command in commands:
-        shop.do(command)
-    assert owed(shop, "amount")[-1] == (still_owed,)
 
 
 def test_the_debt_follows_the_cancellation_that_causes_it(shop):

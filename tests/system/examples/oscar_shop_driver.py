@@ -26,6 +26,7 @@ from tests.kit.waiting import await_that
 
 SETTINGS = {
     "ORDERWRIGHT_PAYMENT_SERVICE": "none",
+    "ORDERWRIGHT_REPAID_BY": "storefront",
     "ORDERWRIGHT_CARRIER_SERVICE": "manual",
     "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
     "ORDERWRIGHT_RISK_SERVICE": "none",

@@ -284,20 +284,7 @@ def test_the_shop_pays_for_an_edit_but_leaves_store_credit_to_staff(shop):
 
 
 @pytest.mark.night
-def test_the_shop_does_not_pay_an_item_again_whose_repayment_orderwright_has_lost(shop):
-    number = shop.buy_three("CUP-BLUE")
-    recorded = "SELECT number, id, 555, 'outside-555', false, 'recorded' FROM order_order WHERE number = %s"
-    shop.query(
-        f"INSERT INTO shop_refund (key, order_id, amount, item, keep_rest, state) {recorded} RETURNING 1", number
-    )
-    ship(shop, number)
-    shop.staff(f"payments refund {number} --amount 5.55")
-    await_paused_refunds(shop, number)
-    assert not shop.at_provider(number, "refund")
-
-
-@pytest.mark.night
-def test_the_steps_after_a_restore_pay_each_amount_once(shop, postgres_server):
+def test_after_a_restore_the_shop_leaves_older_orders_to_staff(shop, postgres_server):
     refunded, cancelled = shop.buy_three("CUP-BLUE"), shop.buy_three("CUP-BLUE")
     ship(shop, refunded)
     shop.staff(f"payments refund {refunded} --amount 1.00")
@@ -316,13 +303,18 @@ def test_the_steps_after_a_restore_pay_each_amount_once(shop, postgres_server):
     wait(lambda: not shop.query("SELECT FROM shop_refund WHERE state <> 'recorded'"))
 
     shop.restore_orderwright(postgres_server)
-    shop.staff("webhooks disable 1")
     shop.start_orderwright()
     shop.staff(f"payments refund {refunded} --amount 2.00")
     shop.staff(f"payments refund {refunded} --amount 3.00")  # the only refund that is new
-    assert [item.amount for item in shop.client.list_attention_items(refunded)] == [555 + 200 + 300]
-    shop.manage("shell", "--command", RECORD_AGAIN)
-    shop.staff("webhooks enable 1")
+    wait(lambda: delivered_debts(shop, refunded) and not shop.webhooks("--state pending"))
+    assert [shop.at_provider(number, "refund") for number in (refunded, cancelled)] == [855, 3885]
+
+    # Staff record what the shop has refunded since the backup, and repay the rest.
+    [owed], [with_fee] = map(shop.client.list_attention_items, (refunded, cancelled))
+    assert (owed.amount, owed.needs_review, with_fee.needs_review) == (555 + 200 + 300, True, True)
+    shop.refund_at_provider(refunded, 300)
+    shop.staff(f"attention settle {refunded} {owed.item} --reason card")
+    shop.staff(f"attention settle {cancelled} {with_fee.item} --amount 38.85 --keep-rest --reason card")
 
     await_repaid(shop, refunded, 1155)
     await_repaid(shop, cancelled, 3885)
@@ -396,12 +388,3 @@ OSCAR_UNITS = """
 OSCAR_EVENT = (
     "SELECT FROM order_shippingevent e JOIN order_order o ON o.id = order_id WHERE number = %s AND e.notes ~ %s"
 )
-RECORD_AGAIN = """
-from oscar.apps.payment.models import Transaction
-from shop import models, refunds
-
-for payment in Transaction.objects.filter(txn_type=Transaction.REFUND).order_by("pk"):
-    models.Refund.objects.filter(key=payment.reference).update(state="paid")
-    refunds.process(payment.source.order.number)
-"""
-"""Repeat the page's steps 5 and 6 for each refund, oldest first."""

@@ -1,6 +1,7 @@
 """Operator actions on failed jobs: retry, discard, restore, resolve and dry run."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from msgspec import structs
@@ -148,15 +149,51 @@ def test_capture_with_unknown_outcome_is_explained_and_resolved(
     )
 
 
-def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
-    shop: PostgresPipeline, manager: DeadLetterManager
+def sent_keys(shop: PostgresPipeline, kind: type) -> set[str]:
+    return {request.key for request, _ in shop.world.requests(kind)}
+
+
+@pytest.mark.parametrize(
+    "kind", [outside.AuthorizePayment, outside.BuyLabel, outside.HandOverParcel, outside.CapturePayment]
+)
+@pytest.mark.parametrize("is_discarded", [False, True])
+def test_a_request_that_may_still_arrive_keeps_its_key(
+    shop: PostgresPipeline, manager: DeadLetterManager, kind: type, is_discarded: bool
 ) -> None:
-    dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
+    dead_order(shop, kind, OutcomeUnknown("lost"))
     dead_letter = find_one(manager)
+    if is_discarded:
+        manager.discard([dead_letter.id], ADA)
     assert manager.resolve(dead_letter.id, False, "", ADA).done
     drive(shop, lambda: shop.closed("o1"))
-    keys = {getattr(request, "key", "") for request, _ in shop.world.requests(outside.CapturePayment)}
-    assert len(keys) > 1
+    assert len(sent_keys(shop, kind)) == 1
+
+
+def test_a_delayed_refund_is_paid_once(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    manager.retry([find_one(manager).id], ADA)
+    drive(shop, lambda: shop.closed("o1"))
+    shop.world.faults[outside.RefundPayment] = [OutcomeUnknown("delayed")] * 9
+    shop.handler.execute(RefundOrder("o1", amount=1000), actor="ada")
+    drive(shop, lambda: bool(shop.view("o1").process.failed))
+    shop.world.faults[outside.RefundPayment] = []
+    assert manager.resolve(find_one(manager).id, False, "", ADA).done
+    drive(shop, lambda: "Refunded" in shop.event_types("o1"))
+    assert len(sent_keys(shop, outside.RefundPayment)) == 1
+
+
+@pytest.mark.parametrize(
+    ("error", "window_h"),
+    [(OutcomeUnknown("lost"), 0), (OutcomeUnknown("stored", remembered=True), 24), (Poison("rejected"), 24)],
+)
+def test_a_request_that_can_no_longer_succeed_restarts_with_a_new_key(
+    shop: PostgresPipeline, manager: DeadLetterManager, error: Exception, window_h: int
+) -> None:
+    dead_order(shop, outside.CapturePayment, error)
+    manager = replace(manager, policy=structs.replace(manager.policy, key_window=timedelta(hours=window_h)))
+    assert manager.resolve(find_one(manager).id, False, "", ADA).done
+    drive(shop, lambda: shop.closed("o1"))
+    assert len(sent_keys(shop, outside.CapturePayment)) == 2
 
 
 def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresPipeline, manager: DeadLetterManager) -> None:

@@ -83,7 +83,7 @@ def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
         ("settle_money_owed",),
     )
     assert (hold.kind, hold.amount, hold.operations) == ("hold", None, ("dismiss_item",))
-    assert (owed.needs_review, hold.needs_review) == (False, True)
+    assert (owed.needs_review, hold.needs_review) == (True, True)  # by default, staff repay
 
     assert client.execute(commands.DismissItem("o1", item=hold.item, note="known")).applied
     assert client.execute(commands.SettleMoneyOwed("o1", item=owed.item, amount=554, note="card")).applied

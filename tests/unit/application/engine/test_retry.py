@@ -74,7 +74,7 @@ def test_retries_stop_at_the_attempt_limit(error: Exception, attempts: int, deci
 
 @pytest.mark.parametrize("error", [Poison("x"), CommandRefused("x"), UnknownEvent(type="t", schema=1)])
 def test_permanent_error_is_not_retried(error: OrderwrightError) -> None:
-    assert decide(error) == GiveUp(reason=f"{type(error).__name__}: {error}")
+    assert decide(error) == GiveUp(reason=f"{type(error).__name__}: {error}", is_permanent=True)
 
 
 @pytest.mark.slow
@@ -173,7 +173,9 @@ def test_replayed_error_response_uses_an_attempt_regardless_of_the_breaker() -> 
 
 
 def test_permanent_error_is_not_retried_regardless_of_the_breaker() -> None:
-    assert decider(breaker=recovering).decide(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
+    assert decider(breaker=recovering).decide(Poison("x"), make_run(), NOON) == GiveUp(
+        reason="Poison: x", is_permanent=True
+    )
 
 
 def test_open_breaker_parks_the_job_without_backoff() -> None:

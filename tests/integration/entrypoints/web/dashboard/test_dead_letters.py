@@ -47,7 +47,7 @@ def test_discarded_dead_letter_can_be_restored(shop: PostgresPipeline, admin: Br
 def test_operator_resolves_an_unknown_outcome(
     shop: PostgresPipeline, admin: Browser, happened: str, event: str
 ) -> None:
-    create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
+    create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("stored", remembered=True), "o1")
     contradictory = admin.review("/dead-letter/1", "/resolve/", happened="no", reference="cap_1", note="checked")
     assert 'id="error-reference"' in contradictory.text
     review = admin.confirm(contradictory, happened=happened, reference="cap_1" if happened == "yes" else "")
@@ -57,6 +57,16 @@ def test_operator_resolves_an_unknown_outcome(
     assert effect in admin.follow(admin.confirm(review))
     assert "Already resolved" in admin.follow(admin.confirm(review))
     assert event in shop.event_types("o1")
+
+
+def test_the_review_says_that_a_request_which_may_still_arrive_keeps_its_key(
+    shop: PostgresPipeline, admin: Browser
+) -> None:
+    create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
+    review = admin.review("/dead-letter/1", "/resolve/", happened="no", note="checked")
+    assert "the same idempotency key" in review.text
+    admin.follow(admin.confirm(review))
+    assert {"StepRetried", "OperationNotDone"}.intersection(shop.event_types("o1")) == {"StepRetried"}
 
 
 def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: PostgresPipeline, admin: Browser) -> None:

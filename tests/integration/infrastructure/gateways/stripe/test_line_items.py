@@ -120,9 +120,8 @@ def test_a_stalled_worker_does_not_repeat_the_capture_of_its_successor(account, 
     assert received(account) == 400
 
 
-@pytest.mark.parametrize("last", [False, True])
-def test_the_previous_release_can_send_the_same_capture_before_and_after(account, last):
-    request = capture(paid(account), 400, last=last)
+def test_the_previous_release_can_send_the_same_last_capture_before_and_after(account):
+    request = capture(paid(account), 400, last=True)
     with pytest.raises(HTTPError, match=r"line items|amount_details"):
         capture_as_0_10_0(account, request)
     assert account.gateway().capture(request).amount == eur(400)
@@ -132,8 +131,10 @@ def test_the_previous_release_can_send_the_same_capture_before_and_after(account
 
 
 @pytest.mark.parametrize("last", [False, True])
-def test_a_capture_without_line_items_is_the_request_of_the_previous_release(account, last):
+def test_a_capture_of_the_previous_release_is_not_repeated(account, last):
     request = capture(account.paid(), 400, last=last)
-    assert account.gateway().capture(request).amount == eur(400)
     capture_as_0_10_0(account, request)
+    assert account.gateway().capture(request).amount == eur(400)
+    with suppress(HTTPError):  # a delayed copy of its request
+        capture_as_0_10_0(account, request)
     assert received(account) == 400

@@ -7,9 +7,9 @@ from datetime import timedelta
 import pytest
 
 from orderwright.domain.errors import Incident, OutcomeUnknown
-from orderwright.domain.outside import PaymentDeclined
+from orderwright.domain.outside import PaymentCaptured, PaymentDeclined, Refused
 from tests.kit.shop.stripe_order import TOTAL, OneOrder
-from tests.kit.stripe_builders import authorization
+from tests.kit.stripe_builders import authorization, capture
 
 ACCOUNTS = {"rejects": {}, "ignores": {"standard_pricing": False}, "has it": {"multicapture": True}}
 
@@ -97,3 +97,40 @@ def test_a_decline_is_found_again_and_the_bank_is_asked_once(account, card):
     assert isinstance(declined, PaymentDeclined)
     assert gateway.inquire(request) == declined
     assert sum(bool(intent["last_payment_error"]) for intent in account.all("payment_intent")) == 1
+
+
+@pytest.fixture
+def open_payment(stripe_account):
+    """A gateway, and a payment of 1,000.00 that allows several captures."""
+    stripe_account.behave(multicapture=True)
+    gateway = stripe_account.gateway(multicapture=True)
+    return gateway, gateway.authorize(authorization(stripe_account.saved_card(), amount=100_000)).reference
+
+
+@pytest.mark.parametrize("is_from_earlier_release", [False, True])
+def test_an_earlier_capture_is_recognized_after_its_key_has_expired(
+    stripe_account, open_payment, is_from_earlier_release
+):
+    gateway, payment = open_payment
+    first = capture(payment)
+    if is_from_earlier_release:
+        fields = {"amount_to_capture": 1000, "final_capture": "false"}
+        tag = {"metadata[orderwright_capture]": f"{first.key} 1000 EUR"}
+        stripe_account.post(f"payment_intents/{payment}/capture", fields | tag)
+    else:
+        gateway.capture(first)
+    gateway.capture(capture(payment, parcel=2))
+    stripe_account.advance_clock(hours=25)
+    assert isinstance(gateway.inquire(first), PaymentCaptured)
+    assert isinstance(gateway.capture(first), PaymentCaptured)
+    assert [intent["amount_received"] for intent in stripe_account.all("payment_intent")] == [2000]
+
+
+@pytest.mark.parametrize("last", [False, True])
+def test_fifty_captures_are_recognized_and_the_next_is_refused(stripe_account, open_payment, last):
+    gateway, payment = open_payment
+    requests = [capture(payment, parcel=parcel) for parcel in range(1, 51)]
+    results = [gateway.capture(request) for request in requests]
+    assert gateway.capture(capture(payment, parcel=51, last=last)) == Refused(code="too_many_captures")
+    assert [gateway.inquire(request) for request in requests] == results
+    assert [intent["amount_received"] for intent in stripe_account.all("payment_intent")] == [50_000]
