@@ -112,6 +112,7 @@ class OscarShop(ExitStack):
         self._program.environment["DATABASE_URL"] = url
         self.staff("migrate up")
         self.staff("recover --yes")
+        self.staff("resume")
         self.staff("broker setup --take-over")
 
     def staff(self, command, code=0):
