@@ -26,7 +26,7 @@ def list_attention_items(context: Context, *, order_id: Id) -> tuple[AttentionIt
         raise NotFound(f"there is no order {order_id}")
     view = read_originals(backend.store, view_of(encoded, events))
     view = with_current_dismissals(view, events)
-    restore = backend.store.latest_restore() if has_storefront_debt(view) else None
+    restore = backend.latest_restore() if has_storefront_debt(view) else None
     may_repay = not needs_review(view) and not may_have_lost_repayments(view, restore)
     return tuple(_public_item(item, may_repay=may_repay) for item in backend.attention_items(view))
 

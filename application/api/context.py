@@ -29,6 +29,7 @@ if TYPE_CHECKING:  # a client imports only the services that it uses
     from orderwright.domain.process import OrderView
     from orderwright.domain.process.core.attention_item import Item
     from orderwright.domain.process.core.processing_settings import ReturnWindow
+    from orderwright.domain.process.core.restore import Restore
 
 
 class IdempotencyKeys(Protocol):
@@ -76,6 +77,7 @@ class Backend:
     print_batches: Callable[[], PrintBatchBuilder]
     pick_list: Callable[[], PickListQuery]
     attention_items: Callable[[OrderView], Sequence[Item]]
+    latest_restore: Callable[[], Restore | None]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
     can_log_data_access: Callable[[], bool]

@@ -23,7 +23,7 @@ def shop():
 
 
 def debt(shop):
-    backend = SimpleNamespace(store=shop.store, attention_items=money_owed)
+    backend = SimpleNamespace(store=shop.store, attention_items=money_owed, latest_restore=shop.store.latest_restore)
     [item] = list_attention_items(SimpleNamespace(backend=backend), order_id="o1")
     return item
 
