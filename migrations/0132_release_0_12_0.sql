@@ -1,22 +1,30 @@
 -- The one migration of 0.12.0. It ends all earlier releases, which would ignore a restore that waits for an operator
 -- and the recorded rules, and would report the dropped functions as missing.
 -- Stored format 41 has two wordings of a hold's needs-attention item, so `migrate up` recomputes the items.
+-- The order list counted an open invoice or uncollected cash as paid. SQL cannot compute a balance, so `migrate up`
+-- refills that list too.
 
 -- Only releases up to 0.10.0 call these.
 DROP FUNCTION append_units, change_work, claim_runs;
 
 LOCK TABLE checkpoints IN EXCLUSIVE MODE; -- waits for a projector's transaction
 
-UPDATE checkpoints SET position = 0 WHERE model = 'attention' AND position IS NOT NULL;
+ALTER TABLE order_summary_v1 DROP CONSTRAINT order_summary_v1_payment_check,
+    ADD CONSTRAINT order_summary_v1_payment_check CHECK (payment IN ('none', 'authorized', 'awaiting_payment',
+        'partially_paid', 'paid', 'partially_refunded', 'refunded', 'voided', 'overcharged', 'unpaid', 'written_off'));
+
+UPDATE checkpoints SET position = 0 WHERE model IN ('attention', 'order_summary') AND position IS NOT NULL;
 
 INSERT INTO checkpoints (name, refill_to)
-SELECT 'attention', max(e.position) FROM events e HAVING max(e.position) IS NOT NULL
+SELECT model, head FROM unnest(ARRAY['attention', 'order_summary']) AS model, (SELECT max(position) AS head FROM events) e
+WHERE head IS NOT NULL
 ON CONFLICT (name) DO UPDATE SET refill_to = excluded.refill_to;
 
 -- A replay that an older release is still running must fail, because its tables follow the old rules.
-DROP TABLE IF EXISTS orderwright_build.attention_orders_v1, orderwright_build.attention_items_v1;
+DROP TABLE IF EXISTS orderwright_build.attention_orders_v1, orderwright_build.attention_items_v1,
+    orderwright_build.order_summary_v1, orderwright_build.pipeline_counts_v1;
 
-DELETE FROM projection_versions WHERE slot = 'build' AND name = 'attention';
+DELETE FROM projection_versions WHERE slot = 'build' AND name IN ('attention', 'order_summary');
 
 -- A restored or copied database refuses processes until an operator confirms it.
 ALTER TABLE restores ADD COLUMN waits_because text;

@@ -133,7 +133,7 @@ class OrderBalance(PublicModel):
     """An order's money by all means of payment, in minor units of its currency."""
 
     paid: int
-    """What the customer has paid, before refunds: the order's `captured`, plus `paid_elsewhere`."""
+    """The money received, before refunds: the order's `captured`, plus `paid_elsewhere`."""
     paid_elsewhere: int
     """The part of `paid` that did not pass through the payment gateway, such as a gift card or a shop's own payment."""
     returned: int
@@ -141,12 +141,9 @@ class OrderBalance(PublicModel):
     owed: int
     """What the shop must still pay back."""
     due: int
-    """What the customer must still pay, including an amount that is only authorized."""
+    """What the customer must still pay, including `awaited` and an amount that is only authorized."""
     awaited: int = 0
-    """What the customer has promised to pay outside the gateway, such as an open invoice or cash on delivery.
-
-    `paid` includes this amount. For a connected shop's order, `due` includes it instead.
-    """
+    """The part of `due` that the customer pays outside the gateway, such as an open invoice or cash on delivery."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

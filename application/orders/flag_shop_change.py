@@ -50,7 +50,7 @@ class FlagShopChange(OrderCommand):
         is_for_review = needs_review(view, self.change)
         is_refund_after_shipping = self.change.suggests_refund and has_shipped(view)
         has_unpaid_cash = (
-            view.placed.cash_on_delivery and balance(view).paid_elsewhere < view.placed.settled_elsewhere()
+            view.placed.cash_on_delivery and balance(view).expected_elsewhere() < view.placed.settled_elsewhere()
         )
         may_create_debt = self.change in MAY_SHOW_PAYMENT and has_unpaid_cash
         if is_known or not (is_for_review or is_refund_after_shipping or may_create_debt):

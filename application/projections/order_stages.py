@@ -22,6 +22,7 @@ OrderStatus: TypeAlias = Literal[
 PaymentStatus: TypeAlias = Literal[
     "none",
     "authorized",
+    "awaiting_payment",
     "partially_paid",
     "paid",
     "partially_refunded",

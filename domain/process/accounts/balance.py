@@ -48,7 +48,7 @@ For example, a gift card pays 50.00 and a checkout 24.90. Staff refund 10.00 as 
     gateway  held = 24.90 - 10.00 = 14.90    value = 0    excess = 14.90 + 10.00 - 0, limited to 14.90
     outside  price = 50.00 - 5.10 - 10.00 (rule 2) = 34.90    owed_to_customer = 50.00 - 34.90 = 15.10
 
-`Balance.paid` is what both accounts have received, plus `awaited`. `Balance.refunded` is only the gateway's refunds.
+`Balance.paid` is what both accounts have received. `Balance.refunded` is only the gateway's refunds.
 
 A replacement order is free. Its goods stay in the balance of the order that was paid for, and so do refunds for them.
 """
@@ -201,15 +201,15 @@ class Balance(Struct, frozen=True, kw_only=True):
 
     # What the customer owes
     due: int
-    """What is still to be collected."""
+    """What is still to be collected, by the gateway or outside it."""
     shortfall: int
     """The value of shipped goods that `unmatched_returned` money took back, and what went back twice."""
     awaited: int = 0
-    """What is promised outside the gateway, as by invoice or cash on delivery, and not yet received."""
+    """The part of `due` that is promised outside the gateway, as by invoice or cash on delivery."""
 
     @property
     def paid_elsewhere(self) -> int:
-        return sum(part.amount for part in self.elsewhere)
+        return sum(part.amount for part in self.elsewhere if not part.paid_later)
 
     @property
     def paid(self) -> int:
@@ -228,6 +228,10 @@ class Balance(Struct, frozen=True, kw_only=True):
         at_gateway = self.to_refund + self.gateway_refunds_payable + self.overpaid + self.failed_at_provider
         return at_gateway + self.owed_outside
 
+    def expected_elsewhere(self) -> int:
+        """Return what `paid_elsewhere` will be once the promised parts have arrived."""
+        return sum(part.amount for part in self.elsewhere)
+
 
 class Funding(Struct, frozen=True, kw_only=True):
     """The value of goods to ship: still to be `charged`, `prepaid`, or `unpaid` because that money has gone back."""
@@ -240,22 +244,9 @@ class Funding(Struct, frozen=True, kw_only=True):
 # --- the balance and its accounts ---
 
 
-def awaited_in_shop(view: OrderView, money: Balance) -> int:
-    """Return the part of `paid` that programs see as `due`: the open invoice or cash of a connected shop's order."""
-    return money.awaited if view.process.shop.is_paid_later() else 0
-
-
-def reported_amounts(view: OrderView, money: Balance) -> dict[str, int]:
+def reported_amounts(money: Balance) -> dict[str, int]:
     """Return the balance as the API and the CLI report it."""
-    unpaid = awaited_in_shop(view, money)
-    return {
-        "paid": money.paid - unpaid,
-        "paid_elsewhere": money.paid_elsewhere - unpaid,
-        "returned": money.returned,
-        "owed": money.owed,
-        "due": money.due + unpaid,
-        "awaited": money.awaited,
-    }
+    return {name: getattr(money, name) for name in ("paid", "paid_elsewhere", "returned", "owed", "due", "awaited")}
 
 
 def balance(view: OrderView) -> Balance:
@@ -282,10 +273,15 @@ def balance(view: OrderView) -> Balance:
         overpaid=overpaid,
         failed_at_provider=failed_at_provider,
         owed_outside=outside.owed_to_customer,
-        due=to_charge(view, value) + outside.due,
+        due=to_charge(view, value) + max(outside.due, outside.awaited),
         shortfall=_shortfall(view, gateway),
         awaited=outside.awaited,
     )
+
+
+def uncharged(view: OrderView) -> int:
+    """Return what the gateway, or a shop that reports its payments, has yet to collect. Staff collect the rest of `due`."""
+    return to_charge(view, values.value_not_cancelled(view).amount) + outside_account(view).due
 
 
 def gateway_account(view: OrderView) -> GatewayAccount:

@@ -12,7 +12,7 @@ from orderwright.domain.order.prices import AmountDue
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.accounts import payer
-from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.accounts.balance import balance, uncharged
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import awaited_payment, cash_on_delivery
@@ -122,8 +122,7 @@ def release_if_nothing_due(view: OrderView, now: datetime) -> Changes:
 
 
 def _open_amount(view: OrderView) -> int:
-    money = balance(view)
-    return money.awaited if is_held_for_transfer(view) else money.due
+    return balance(view).awaited if is_held_for_transfer(view) else uncharged(view)
 
 
 def _is_held_for_payment(view: OrderView) -> bool:

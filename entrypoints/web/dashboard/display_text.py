@@ -78,6 +78,7 @@ STAGES: Mapping[str, str] = {
 PAYMENTS: Mapping[str, str] = {
     "none": "payment pending",
     "authorized": "payment approved",
+    "awaiting_payment": "awaiting payment",
     "partially_paid": "partly paid",
     "paid": "paid",
     "partially_refunded": "partly refunded",
@@ -89,7 +90,7 @@ PAYMENTS: Mapping[str, str] = {
 }
 TONES: Mapping[str, str] = {
     **dict.fromkeys(("paid", "delivered", "closed", "running"), "success"),
-    **dict.fromkeys(("authorized", "planned", "labelled", "picking", "partially_paid"), "info"),
+    **dict.fromkeys(("authorized", "planned", "labelled", "picking", "awaiting_payment", "partially_paid"), "info"),
     **dict.fromkeys(("returned", "half_open", "recovering"), "warning"),
     **dict.fromkeys(("unpaid", "overcharged", "lost", "dead", "open", "stopped"), "danger"),
 }
@@ -237,24 +238,18 @@ def reshipped_cash(view: OrderView) -> int:
 
 
 def payment_badge(order: OrderSummary, view: OrderView | None = None) -> tuple[str, str]:
-    """Return the label and color of the payment status. Only promised money is pending once the order is closed."""
-    if order.awaited and order.payment not in {"unpaid", "overcharged"}:
-        return "awaiting payment", "info"
-    if not (order.total or order.paid):
+    """Return the label and color of the payment status."""
+    if not (order.total or order.paid or order.awaited):
         return "no charge", "gray"
     if order.payment == "paid" and view and reshipped_cash(view):
         return "replacement collects", "gray"
     name = order.payment
-    if name == "none" and order.paid >= order.total:  # it was paid elsewhere, and has not reached the payment step
+    if name == "none" and order.awaited:  # the order has not reached the payment step
+        name = "partially_paid" if order.paid else "awaiting_payment"
+    elif name == "none" and order.paid >= order.total:
         name = "paid"
     elif name == "none" and order.outcome:
         name = "voided"
-    elif (
-        name == "authorized"
-        and order.payment_phase == "prepaid"
-        and order.stage in {"handed_over", "delivered", "closed"}
-    ):
-        name = "voided"  # nothing is paid or awaited, as after the return of all goods on an unpaid invoice
     return PAYMENTS[name], TONES.get(name, "gray")
 
 

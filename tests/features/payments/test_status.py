@@ -96,8 +96,9 @@ def test_a_repayment_does_not_advance_the_stage_of_a_preorder(shop):
 def is_consistent(status, money):
     """Return whether a balance allows the status. Before its first capture, an order may have had an edit refunded."""
     return {
-        "paid": not money.returned and (money.paid >= money.goods or not money.due),
-        "partially_paid": not money.returned,
+        "paid": not (money.returned or money.awaited) and (money.paid >= money.goods or not money.due),
+        "awaiting_payment": money.due > 0 and money.net_paid <= 0,
+        "partially_paid": money.awaited or not money.returned,
         "partially_refunded": 0 < money.returned < money.paid,
         "refunded": 0 < money.paid <= money.returned,
         "overcharged": money.net_paid > money.goods,

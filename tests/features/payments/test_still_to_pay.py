@@ -219,6 +219,68 @@ def test_the_badge_shows_paid_only_after_the_money_has_arrived(shop, inbox, term
     assert payment_badge(fold_order(events(shop)))[0] == "paid"
 
 
+def payment(shop, order_id="o1"):
+    """Return the public status, `paid`, `due` and `awaited`, once the order list's row agrees with them."""
+    history = sorted(shop.store.read_orders([order_id]), key=lambda recorded: recorded.position)
+    order, row = build_order(history, lambda *_: ""), fold_order(history)
+    assert (row.payment, row.paid, row.awaited) == (order.payment_status, order.balance.paid, order.balance.awaited)
+    assert order.balance.paid == order.captured + order.balance.paid_elsewhere
+    return order.payment_status, order.balance.paid, order.balance.due, order.balance.awaited
+
+
+@pytest.mark.parametrize("terms", [INVOICE, TRANSFER, CASH])
+def test_only_received_money_is_paid(shop, terms):
+    place(shop, terms)
+    assert payment(shop) == ("awaiting_payment", 0, 4390, 4390)
+    pay(shop, 2000)
+    assert payment(shop) == ("partially_paid", 2000, 2390, 2390)
+    pay(shop, 2390)
+    assert payment(shop) == ("paid", 4390, 0, 0)
+
+
+def test_a_gift_card_pays_a_part_of_an_invoiced_order(shop):
+    place(shop, {"settled": [{"by": "Gift card", "amount": 390}, {**INVOICE["settled"][0], "amount": 4000}]})
+    assert payment(shop) == ("partially_paid", 390, 4000, 4000)
+
+
+def test_an_invoice_is_due_beside_the_share_of_a_card(shop):
+    shop.order(CUPS, POT, settled=[{**INVOICE["settled"][0], "amount": 4000}])
+    assert payment(shop) == ("awaiting_payment", 0, 4390, 4000)
+    shop.ship()
+    assert payment(shop) == ("partially_paid", 390, 4000, 4000)
+
+
+@pytest.mark.parametrize(("paid", "status"), [(0, "voided"), (2000, "partially_paid"), (4390, "paid")])
+def test_a_cancelled_invoice_is_paid_only_if_all_of_it_arrived(shop, paid, status):
+    place(shop, INVOICE)
+    if paid:
+        pay(shop, paid)
+    shop.do(c.CancelOrder("o1"))
+    assert payment(shop) == (status, paid, 0, 0)
+
+
+def test_a_reduced_invoice_is_paid_once_the_rest_has_arrived(shop):
+    place(shop, INVOICE)
+    shop.do(c.CancelOrder("o1", lines={2: 1}))
+    pay(shop, 1390)
+    assert payment(shop) == ("paid", 1390, 0, 0)
+
+
+def test_an_unpaid_invoice_whose_goods_came_back_is_voided(shop):
+    place(shop, INVOICE)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=4390))
+    assert payment(shop) == ("voided", 0, 0, 0)
+
+
+def test_a_replacement_awaits_the_cash_of_the_lost_parcel(shop):
+    place(shop, CASH)
+    shop.fill(pot=1)
+    shop.ship(outcome=None)
+    shop.do(c.ReshipParcel("o1", parcel=1, problem="lost", replacement_id="again"))
+    assert payment(shop, "again") == ("awaiting_payment", 0, 4390, 4390)
+
+
 @pytest.mark.parametrize(
     ("language", "words"), [("en", "Please pay €43.90"), ("de", "Sie 43,90"), ("fr", "régler 43,90")]
 )

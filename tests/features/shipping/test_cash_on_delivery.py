@@ -284,7 +284,7 @@ def test_the_refund_of_an_undelivered_parcel_owes_only_the_gift_card(shop, outco
     shop.ship(outcome=outcome)
     assert sales(shop)[0] == gift_card
     assert paid_and_owed(shop) == (gift_card, 0)
-    assert fold_order(order_events(shop.store, "o1")).payment == ("paid" if gift_card else "voided")
+    assert fold_order(order_events(shop.store, "o1")).payment == ("partially_paid" if gift_card else "voided")
     [item] = order_items(shop.view("o1"))
     assert "a refund returns only what was paid in advance" in item.action
     shop.do(c.ResolveParcel("o1", resolution="refund", lines={2: 1}))

@@ -1,14 +1,16 @@
 """Derive what a customer has paid and got back, and the order's expected payment status, from raw events."""
 
 from collections import Counter
+from collections.abc import Iterator
 
 from tests.kit.checker.evidence import Event, Row
-from tests.kit.checker.reference_model import OrderModel, by_line
+from tests.kit.checker.reference_model import OrderModel, Parcel, by_line
 
 
 def payment_columns(model: OrderModel, events: list[Event]) -> Row:
-    paid, returned = _paid(model, events), _returned(model, events)
-    return {"paid": paid, "returned": returned, "payment": _status(model, events, paid, returned)}
+    awaited = _awaited(model, events)
+    paid, returned = max(0, _paid_or_awaited(model, events) - awaited), _returned(model, events)
+    return {"paid": paid, "returned": returned, "payment": _status(model, events, paid, returned, awaited)}
 
 
 def _own(events: list[Event], kind: str) -> list[Row]:
@@ -29,7 +31,7 @@ def paid_for_gateway_share(model: OrderModel, events: list[Event]) -> int:
     return paid + sum(model.surcharges.values())
 
 
-def _paid(model: OrderModel, events: list[Event]) -> int:
+def _paid_or_awaited(model: OrderModel, events: list[Event]) -> int:
     paid = paid_for_gateway_share(model, events)
     reads = _own(events, "ShopOrderRead")
     if reads and reads[-1].get("is_paid_later"):  # the rules of a direct order apply
@@ -47,6 +49,49 @@ def _paid(model: OrderModel, events: list[Event]) -> int:
     return paid + _overpaid(model, events)
 
 
+def _awaited(model: OrderModel, events: list[Event]) -> int:
+    """Return the open invoice and the cash in transit, unless a connected shop reports the payment."""
+    reads = _own(events, "ShopOrderRead")
+    if reads and not reads[-1].get("is_paid_later"):
+        return 0
+    open_invoice = max(0, _invoice(model) - _paid_for_invoice(events)) - _not_invoiced(model, events)
+    return max(0, open_invoice) + _cash_in_transit(model, events)
+
+
+def _cash_in_transit(model: OrderModel, events: list[Event]) -> int:
+    """Return the cash on delivery that is neither recorded by staff nor due for a parcel that has an outcome."""
+    on_delivery = int(model.placed.get("cash_on_delivery", 0))
+    if not on_delivery or _may_have_paid_in_shop(events):
+        return 0
+    units = model.ordered - model.cancelled
+    ended = [parcel for parcel in model.active_parcels() if parcel.state in {"delivered", "lost", "returned"}]
+    if units <= by_line(units for parcel in ended for units in parcel.units):
+        return 0
+    of_ended = sum(cash for parcel, cash in _cash_by_parcel(model) if parcel in ended)
+    recorded = _total(_own(events, "AwaitedPaymentReceived")) - _total(_own(events, "RecordedPaymentReversed"))
+    instead_of_cash = recorded - _paid_for_invoice(events) - _kept(events)
+    return max(0, on_delivery - _uncollected(model, events) - of_ended - instead_of_cash)
+
+
+def _cash_by_parcel(model: OrderModel) -> Iterator[tuple[Parcel, int]]:
+    on_delivery = int(model.placed.get("cash_on_delivery", 0))
+    in_advance = sum(part["amount"] for part in model.placed.get("settled", [])) - on_delivery
+    units = Counter({line: (model.ordered - model.cancelled)[line] for line in model.digital_lines})
+    due_so_far = 0
+    for parcel in sorted((each for each in model.active_parcels() if each.warehouse), key=lambda each: each.number):
+        units += by_line(parcel.units)
+        due = min(on_delivery, max(0, model.gross_price(units) - in_advance)) - due_so_far
+        due_so_far += due
+        yield parcel, due
+
+
+def _invoice(model: OrderModel) -> int:
+    cash = model.placed.get("cash_on_delivery", 0)
+    parts = model.placed.get("settled", [])
+    promised = [part for part in parts if part.get("paid_later") or (not cash and part["by"].endswith(" at import)"))]
+    return int(max(0, sum(part["amount"] for part in promised) - cash))
+
+
 def _kept(events: list[Event]) -> int:
     cancelled: int = sum(row.get("kept", 0) for row in _own(events, "RecordedPaymentReversed"))
     return _total(_own(events, "ExcessKept")) - cancelled
@@ -62,11 +107,7 @@ def _paid_for_invoice(events: list[Event]) -> int:
 
 def _overpaid(model: OrderModel, events: list[Event]) -> int:
     """Return what staff have recorded beyond the invoice and the cash on delivery."""
-    cash = model.placed.get("cash_on_delivery", 0)
-    parts = model.placed.get("settled", [])
-    promised = [part for part in parts if part.get("paid_later") or (not cash and part["by"].endswith(" at import)"))]
-    invoice = max(0, sum(part["amount"] for part in promised) - cash)
-    return int(max(0, _paid_for_invoice(events) - invoice)) + _kept(events)
+    return max(0, _paid_for_invoice(events) - _invoice(model)) + _kept(events)
 
 
 def _not_invoiced(model: OrderModel, events: list[Event]) -> int:
@@ -129,15 +170,10 @@ def _undelivered(model: OrderModel, events: list[Event]) -> int:
     on_delivery = int(model.placed.get("cash_on_delivery", 0))
     if not on_delivery or _may_have_paid_in_shop(events):
         return 0
-    in_advance = sum(part["amount"] for part in model.placed.get("settled", [])) - on_delivery
     replaced = {row["number"] for row in _own(events, "ReturnSettled") if row.get("replacement_id")}
     reshipped = {row["parcel"] for row in _own(events, "ClaimOpened") if row["number"] in replaced}
-    units = Counter({line: (model.ordered - model.cancelled)[line] for line in model.digital_lines})
-    due_so_far = undelivered = of_reshipped = 0
-    for parcel in sorted((each for each in model.active_parcels() if each.warehouse), key=lambda each: each.number):
-        units += by_line(parcel.units)
-        due = min(on_delivery, max(0, model.gross_price(units) - in_advance)) - due_so_far
-        due_so_far += due
+    undelivered = of_reshipped = 0
+    for parcel, due in _cash_by_parcel(model):
         if parcel.state in {"lost", "returned"} and parcel.number in reshipped:
             of_reshipped += due
         elif parcel.state in {"lost", "returned"}:
@@ -193,7 +229,7 @@ def _repaid(events: list[Event]) -> int:
     return by_shop + max(0, min(by_staff, _total(settlements) - explained))  # staff may record the shop's refund too
 
 
-def _status(model: OrderModel, events: list[Event], paid: int, returned: int) -> str:  # noqa: PLR0911 - one case per status
+def _status(model: OrderModel, events: list[Event], paid: int, returned: int, awaited: int) -> str:  # noqa: C901, PLR0911 - one case per status
     parcels = model.parcels.values()
     for status in ("unpaid", "written_off"):
         if any(parcel.money == status for parcel in parcels):
@@ -208,6 +244,11 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int) ->
     total = model.placed["total"]["amount"]
     if is_used and sum((model.captured | model.surcharges).values()) - returned > total:
         return "overcharged"
+    reads = _own(events, "ShopOrderRead")
+    is_unpaid_in_shop = reads and reads[-1].get("is_unpaid") and not reads[-1].get("is_paid_later")
+    has_failed = model.outcome in {"cancelled", "undelivered"}
+    if (awaited or (is_unpaid_in_shop and not has_failed)) and (authorizations or is_released or model.outcome):
+        return "partially_paid" if paid > returned else "awaiting_payment"
     if paid and returned > ignored:
         return "refunded" if returned >= paid else "partially_refunded"
     if not is_used:
@@ -215,7 +256,8 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int) ->
     if paid >= total:
         return "paid"
     if any(in_advance[-1:]):
-        return "paid" if paid else "voided" if model.outcome in {"cancelled", "undelivered"} else "authorized"
+        is_short = model.outcome == "cancelled" or (has_failed and not model.cancelled)
+        return "voided" if not paid else "partially_paid" if is_short else "paid"
     is_open = sum(model.captured.values()) + settled < (model.authorized or 0) - model.voided
     unshipped = model.ordered - model.cancelled - model.shipped()
     return "partially_paid" if (is_open or unshipped) and not model.outcome else "paid"

@@ -440,12 +440,15 @@ class Account:
         self._check_latest_email()
         recorded = balance(self.shop.view(ORDER))
         assert recorded.owed == listed, f"balance: {recorded.owed} owed, with {state}"
+        # The original order counts reshipped cash as received, because it does not see the replacement's delivery.
+        received = recorded.paid - recorded.returned - self.kept
+        assert 0 <= received - held <= self._reshipped_cash(), f"balance: {recorded.paid} paid, with {state}"
+        assert recorded.awaited <= recorded.due, f"balance: {recorded.awaited} awaited, but {recorded.due} due"
         # Nobody knows yet whether the cash of a parcel that did not arrive will be collected.
         if not any(parcel.cash for parcel in self._parcels("lost", "returned")):
-            asked = recorded.due + recorded.awaited
-            asked += sum(balance(self.shop.view(order_id)).awaited for order_id in self.replacements)
+            asked = sum(balance(self.shop.view(order_id)).due for order_id in (ORDER, *self.replacements))
             excess = asked - self._still_to_pay()
-            assert 0 <= excess <= self.granted_before_payment, f"balance: {asked} due or awaited, with {state}"
+            assert 0 <= excess <= self.granted_before_payment, f"balance: {asked} due, with {state}"
 
     def _check_latest_email(self):
         emails = [request for request, _ in self.shop.world.requests(NotifyCustomer) if request.order_id == ORDER]

@@ -77,7 +77,7 @@ def test_the_order_list_stops_counting_uncollected_cash_as_paid(empty_database, 
         assert execute(empty_database, listed) == [("paid", 2490, 2490)]
         new = Installation(Program(tmp_path, environment), empty_database)
         new.run("migrate up")
-        assert execute(empty_database, listed) == [("authorized", 0, 2490)]
+        assert execute(empty_database, listed) == [("awaiting_payment", 0, 2490)]
         new.run("replay --verify")
 
 
