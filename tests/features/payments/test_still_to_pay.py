@@ -277,7 +277,7 @@ def test_a_replacement_awaits_the_cash_of_the_lost_parcel(shop):
     place(shop, CASH)
     shop.fill(pot=1)
     shop.ship(outcome=None)
-    shop.do(c.ReshipParcel("o1", parcel=1, problem="lost", replacement_id="again"))
+    shop.do(c.ResolveParcel("o1", parcel=1, problem="lost", resolution="replace", replacement_id="again"))
     assert payment(shop, "again") == ("awaiting_payment", 0, 4390, 4390)
 
 

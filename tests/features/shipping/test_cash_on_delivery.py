@@ -116,7 +116,7 @@ def test_cancelled_units_are_not_collected_and_staff_are_not_told_to_repay_them(
     split_order(shop)
     shop.do(c.CancelOrder("o1", lines={1: 3}))
     assert to_collect(shop) == {2: 3000 + SHIPPING}
-    assert paid_and_owed(shop) == (3000 + SHIPPING, 0)
+    assert (awaited(shop), paid_and_owed(shop)) == (3000 + SHIPPING, (0, 0))
 
 
 @pytest.mark.parametrize("gift_card", [0, 700, TOTAL // 2, 3700])
@@ -232,7 +232,7 @@ def test_a_transfer_after_the_first_parcel_is_owed_if_the_rest_is_cancelled(shop
     shop.do(c.ShipParcel("o1", parcel=1))
     shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=400)], paid_by="Bank transfer"))
     shop.do(c.CancelOrder("o1"))
-    assert paid_and_owed(shop) == (1000 + SHIPPING + 400, 400)
+    assert (awaited(shop), paid_and_owed(shop)) == (1000 + SHIPPING, (400, 400))
 
 
 @pytest.mark.parametrize("payment", [{"paid_by": "Bank transfer"}, {"payment": "tok_ok"}])
@@ -393,7 +393,7 @@ def test_the_refund_of_a_delivered_parcel_stays_owed_when_another_one_is_refused
     shop.do(c.ShipParcel("o1", parcel=2))
     shop.do(c.RefundOrder("o1", lines={2: 1}))
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
-    assert paid_and_owed(shop) == (3000, 0)
+    assert (awaited(shop), paid_and_owed(shop)) == (3000, (0, 0))
     assert "cash-2" in [item.key for item in order_items(shop.view("o1"))]
     shop.do(c.RecordDelivery("o1", parcel=2, outcome="delivered"))
     assert paid_and_owed(shop) == (3000, 3000)
@@ -484,7 +484,7 @@ def test_cash_is_awaited_until_its_parcel_arrives(shop):
     shop.do(c.ShipParcel("o1", parcel=1))
     assert awaited(shop) == TOTAL - 700
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
-    assert (awaited(shop), paid_and_owed(shop)) == (3000, (TOTAL, 0))
+    assert (awaited(shop), paid_and_owed(shop)) == (3000, (TOTAL - 3000, 0))
 
 
 def test_a_recorded_payment_lowers_only_the_parcels_that_have_not_arrived(shop):
@@ -492,7 +492,7 @@ def test_a_recorded_payment_lowers_only_the_parcels_that_have_not_arrived(shop):
     shop.do(c.ShipParcel("o1", parcel=1))
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
     shop.do(c.CollectPayment("o1", how="elsewhere", amount=2000))
-    assert (to_collect(shop), awaited(shop), paid_and_owed(shop)) == ({2: 1000}, 1000, (TOTAL, 0))
+    assert (to_collect(shop), awaited(shop), paid_and_owed(shop)) == ({2: 1000}, 1000, (TOTAL - 1000, 0))
 
 
 @pytest.mark.parametrize("paid_by", [None, "Cash on delivery"])
@@ -690,11 +690,11 @@ def test_in_any_sequence_staff_repay_no_more_than_was_paid_and_the_sales_are_the
             with suppress(CommandRefused):
                 shop.do(command)
         parcels = shop.view("o1").fulfillments
-        collected = sum(amount for number, amount in due.items() if not parcels[number].undelivered)
+        collectable = sum(amount for number, amount in due.items() if not parcels[number].undelivered)
         paid, owed = paid_and_owed(shop)
-        assert owed <= paid == gift_card + collected
+        assert owed <= paid == gift_card + collectable - awaited(shop)
         repay(shop)
-        assert sales(shop)[0] == paid - owed
+        assert sales(shop)[0] == gift_card + collectable - owed
 
 
 def test_a_gift_card_is_repaid_if_the_parcel_whose_cash_a_claim_withheld_arrives(shop):

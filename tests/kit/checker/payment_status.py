@@ -59,12 +59,18 @@ def _awaited(model: OrderModel, events: list[Event]) -> int:
 
 
 def _cash_in_transit(model: OrderModel, events: list[Event]) -> int:
-    """Return the cash on delivery that is neither recorded by staff nor due for a parcel that has an outcome."""
+    """Return the cash on delivery that is neither recorded by staff nor due for a parcel that has arrived or never will."""
     on_delivery = int(model.placed.get("cash_on_delivery", 0))
     if not on_delivery or _may_have_paid_in_shop(events):
         return 0
     units = model.ordered - model.cancelled
+    claims = {row["number"] for row in _own(events, "ClaimOpened")}
+    returns = [row for row in _own(events, "ReturnReceived") if row["number"] not in claims]
+    sent_back = by_line(units for row in returns for units in (*row["restocked"], *row["written_off"]))
+    damaged = {row["parcel"] for row in _own(events, "ClaimOpened") if row["problem"] == "damaged"}
     ended = [parcel for parcel in model.active_parcels() if parcel.state in {"delivered", "lost", "returned"}]
+    in_transit = [parcel for parcel in model.active_parcels() if parcel.state == "handed_over"]
+    ended += [parcel for parcel in in_transit if parcel.number in damaged or by_line(parcel.units) & sent_back]
     if units <= by_line(units for parcel in ended for units in parcel.units):
         return 0
     of_ended = sum(cash for parcel, cash in _cash_by_parcel(model) if parcel in ended)
@@ -229,7 +235,7 @@ def _repaid(events: list[Event]) -> int:
     return by_shop + max(0, min(by_staff, _total(settlements) - explained))  # staff may record the shop's refund too
 
 
-def _status(model: OrderModel, events: list[Event], paid: int, returned: int, awaited: int) -> str:  # noqa: C901, PLR0911 - one case per status
+def _status(model: OrderModel, events: list[Event], paid: int, returned: int, awaited: int) -> str:  # noqa: PLR0911 - one case per status
     parcels = model.parcels.values()
     for status in ("unpaid", "written_off"):
         if any(parcel.money == status for parcel in parcels):

@@ -360,7 +360,7 @@ def test_staff_find_an_order_with_money_still_to_pay_and_record_it(staff, waits,
     assert "€24.99 to pay awaiting payment" in row
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     for arguments in (["list", "--awaits-payment"], ["show", "o1"]):
-        assert "awaiting payment" in CliRunner().invoke(app, ["orders", *arguments, "-o", "table"]).stdout
+        assert "awaiting_payment" in CliRunner().invoke(app, ["orders", *arguments, "-o", "table"]).stdout
     assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())
     if waits:
         staff.do(c.HoldOrder("o1"))

@@ -43,7 +43,7 @@ def projected(shop, database):
     [c.ResolveParcel("o1", resolution="replace"), c.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True)],
 )
 def test_a_lost_parcel_is_unpaid_until_it_is_reshipped_or_found(shop, database, remedy):
-    assert projected(shop, database) == (CASH, "paid", 1)
+    assert projected(shop, database) == (0, "awaiting_payment", 1)
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
     assert projected(shop, database) == (0, "voided", 1)
     shop.do(remedy)
