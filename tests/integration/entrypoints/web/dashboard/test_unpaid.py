@@ -83,7 +83,7 @@ def test_the_export_adds_the_open_amount_as_its_last_column(shop):
     header, *rows = csv.reader(shop.browser.get("/orders.csv?awaits_payment=1").text.splitlines())
     assert header[3:] == ["payment", "fulfillment", "country", "currency", "total", "captured", "refunded", "awaited"]
     assert [row[-1] for row in rows] == ["2499", "24.99", "20.00"]
-    assert {row[3] for row in rows} == {"awaiting_payment"}
+    assert [row[3] for row in rows] == ["awaiting_payment", "awaiting_payment", "partially_paid"]
 
 
 def test_a_waiting_transfer_needs_no_attention_but_a_hold_without_a_deadline_does(shop):
