@@ -20,13 +20,15 @@ from orderwright.domain.variations import Variations, as_parent
 class Component(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One product in a bundle. `quantity` is the number of its units in one bundle.
 
-    The bundle's price is split in proportion to `price_weight` times `quantity`.
+    The bundle's price is split in proportion to `price_weight` times `quantity`. `is_equal` records that the shop
+    chose the weight 1 for every component. Releases up to 0.11.0 also stored that weight if the shop chose none.
     """
 
     sku: str
     quantity: int
     price_weight: int = 1
     name: str = ""
+    is_equal: bool = False
 
 
 Recipe = tuple[Component, ...]
@@ -57,6 +59,11 @@ class BundleLine(Struct, frozen=True, kw_only=True, gc=False):
     def needed_for(self, quantities: Mapping[int, int]) -> int:
         """Return the fewest bundles that contain these quantities by line number."""
         return max(-(-quantities.get(item.line, 0) // item.quantity) for item in self.units(1))  # divides, rounding up
+
+
+def lacks_weights(recipe: Recipe) -> bool:
+    """Return whether nobody has said what each of the recipe's different components is worth."""
+    return len(recipe) > 1 and all(part.price_weight == 1 and not part.is_equal for part in recipe)
 
 
 def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tuple[OrderLine, ...]]:
@@ -187,6 +194,16 @@ def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice:
             f"line {loose[0].line} is a component of the bundle {decode_id(line.sku)}, which ships only as a whole; "
             f"name the bundle's line {line.number} instead{advice}",
             field="lines",
+        )
+
+
+def require_priced(bundles: Sequence[BundleLine], units: Sequence[Units], advice: str) -> None:
+    """Refuse to refund a loose component at a price that is only an equal share of its bundle's."""
+    unpriced = [bundle for bundle in bundles if bundle.line.amount and lacks_weights(bundle.components)]
+    if loose := loose_components(unpriced, units):
+        raise CommandRefused(
+            f"line {loose[0].line} has no price of its own, because its bundle was sold without price weights; {advice}",
+            code="not_refundable",
         )
 
 

@@ -1,7 +1,6 @@
 """API operations that list, set and remove bundles."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Annotated
 
 from msgspec import Meta, Struct, structs
@@ -13,7 +12,7 @@ from orderwright.application.api.operation import Id, Operation
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
-from orderwright.domain.bundles import Recipe
+from orderwright.domain.bundles import Recipe, lacks_weights
 from orderwright.domain.id_encoding import decode_id
 
 
@@ -48,7 +47,15 @@ def remove_bundle(context: Context, *, sku: Id, dry_run: bool = False) -> Bundle
 
 def to_models(rows: Sequence[tuple[str, Recipe]]) -> Iterator[Bundle]:
     for sku, recipe in rows:
-        parts = [replace(BundleComponent(**structs.asdict(part)), sku=decode_id(part.sku)) for part in recipe]
+        parts = [
+            BundleComponent(
+                sku=decode_id(part.sku),
+                quantity=part.quantity,
+                price_weight=None if lacks_weights(recipe) else part.price_weight,
+                name=part.name,
+            )
+            for part in recipe
+        ]
         yield Bundle(sku=decode_id(sku), components=tuple(parts))
 
 

@@ -117,7 +117,7 @@ class BundleCatalog:
 
 def describe(recipe: Recipe) -> str:
     """Return a recipe as one line of text."""
-    has_weights = any(part.price_weight != 1 for part in recipe)
+    has_weights = any(part.price_weight != 1 or part.is_equal for part in recipe)
     return ", ".join(
         f"{part.quantity} x {decode_id(part.sku)}" + (f" (price weight {part.price_weight})" if has_weights else "")
         for part in recipe
@@ -127,12 +127,14 @@ def describe(recipe: Recipe) -> str:
 def _recipe(sku: str, parts: Sequence[BundleComponent]) -> Recipe:
     if problem := next(_problems(parts), ""):
         raise CommandRefused(f"bundle {sku} {problem}", field="components")
+    is_equal = len(parts) > 1 and all(part.price_weight == 1 for part in parts)
     return tuple(
         Component(
             sku=encode_id(validate_id(part.sku, "components")),
             quantity=part.quantity,
             price_weight=1 if part.price_weight is None else part.price_weight,
             name=parse_note(part.name.strip(), f"the name of {part.sku}"),
+            is_equal=is_equal,
         )
         for part in parts
     )
@@ -148,8 +150,8 @@ def _problems(parts: Sequence[BundleComponent]) -> Iterator[str]:
             yield f"needs a quantity of 1 to {MAX_QUANTITY:,} for {part.sku}, not {part.quantity}"
         if not 0 <= (part.price_weight or 0) <= MAX_AMOUNT:
             yield f"needs a price weight of 0 to {MAX_AMOUNT:,} for {part.sku}"
-        if part.price_weight is None and any(other.price_weight is not None for other in parts):
-            yield f"has no price weight for {part.sku}; give every component a price weight, or none"
+        if part.price_weight is None and len(parts) > 1:
+            yield f"has no price weight for {part.sku}; give each component one, such as its price in cents"
         if len(part.name) > MAX_NAME_LENGTH:
             yield f"needs a name of at most {MAX_NAME_LENGTH} characters for {part.sku}"
     if all(part.price_weight == 0 for part in parts):

@@ -12,8 +12,8 @@ class BundleComponent(PublicModel):
     sku: str
     quantity: int
     price_weight: int | None = None
-    """The value of one unit, such as its price. The bundle's price is split in proportion. Set it for all components,
-    or for none to value all units equally."""
+    """The value of one unit, such as its price. The bundle's price is split in proportion. It is required unless
+    the bundle has only one component."""
     name: str = ""
     """The name on packing slips and customs declarations."""
 

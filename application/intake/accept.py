@@ -53,6 +53,10 @@ COOLDOWN_S = 5.0
 MAX_SHARED_LINES = 100  # a larger order would delay the others in its commit
 KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
+_NO_BANK_DETAILS = (
+    "the customer would get no bank details; add them to the text `payment_instructions` in the order's language "
+    "(docs/how-to/ways-to-pay.md)"
+)
 
 
 class _PreparedBatch(Struct, frozen=True, kw_only=True):
@@ -86,6 +90,7 @@ class Intake:
         clock: Callable[[], float] = monotonic,
         is_open: Callable[[], bool] = lambda: True,
         check_payable: PayableCheck = lambda _amount, _token: None,
+        lacks_bank_details: Callable[[str], bool] = lambda _language: False,
         before_storing: Callable[[], object] = lambda: None,
         prune_keys: Callable[[Collection[str]], object] = lambda _owners: None,
         zone: tzinfo = UTC,
@@ -96,6 +101,7 @@ class Intake:
         self._store = store
         self._is_open = is_open
         self._check_payable = check_payable
+        self._lacks_bank_details = lacks_bank_details
         self._keys = OrderKeys(store, key_store=key_store, before_storing=before_storing, prune_keys=prune_keys)
         self._send_wakeups = send_wakeups
         self._policy = policy or Policy()
@@ -221,9 +227,11 @@ class Intake:
         return hashed == placed.content_hash if hashed else order.total == placed.total.amount
 
     def _validate_payment(self, order: OrderSubmission) -> None:
-        """Reject a new order that cannot be charged. Exempt existing orders, so that resubmission stays idempotent."""
+        """Reject a new order that cannot be paid. Exempt existing orders, so that resubmission stays idempotent."""
         try:
             require_payable(order, self._check_payable)
+            if order.wait_for_payment and self._lacks_bank_details(order.language or ""):
+                raise CommandRefused(_NO_BANK_DETAILS, field="wait_for_payment")  # noqa: TRY301
         except CommandRefused:
             if not self._exists(order):
                 raise

@@ -16,13 +16,14 @@ from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, Misconfigured, reason_text
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
+from orderwright.domain.order.holds import NAME_FORMAT, generated_name, hold_to_release, is_valid_name
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.attention.hold_descriptions import hold_names
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.shipping.goods_checks import missed_by_counts, removal_times
+from orderwright.domain.process.shipping.label_holds import label_omits_cash, parcel_held_for_label
 from orderwright.domain.process.shipping.parcel_notices import packing_notice, printing_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shops.changes import can_still_ship, goods_to_ship
@@ -212,13 +213,11 @@ class HoldOrder(OrderCommand):
 @redact_repr("note")
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold with this `name`, or else all unnamed holds, but only the oldest that the hold rule placed.
-
-    If the hold rule returned a list of reasons, each of those therefore needs its own release.
+    """Release one hold. Without `name`, the release is refused if several holds match.
 
     Args:
         order_id: The shop's order ID.
-        reason: The reason of the unnamed holds to release. Defaults to all reasons.
+        reason: The reason of the hold to release.
         note: An explanation, stored in the order's history.
         name: The name of the hold to release.
     """
@@ -237,13 +236,24 @@ class ReleaseOrder(OrderCommand):
         return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        hold = hold_to_release(view.order, self.reason, self.name or "")
+        if hold is None:
+            return ()
         note = context.encrypt(view, self.note)
-        holds = holds_to_release(view.order, self.reason, self.name or "")
-        releases = [
-            orders.ReleaseHold(reason=None, name=hold.name, note=note, by=context.actor, at=context.now)
-            for hold in holds
-        ]
-        return on_order(view, *releases)
+        release = orders.ReleaseHold(reason=None, name=hold.name, note=note, by=context.actor, at=context.now)
+        return on_order(view, release)
+
+    def doubts(self, change: Transition, context: CommandContext) -> list[str]:
+        """Question a label that would collect nothing, and a repeated request that would end the order's next hold."""
+        [released] = change.find(orders.HoldReleased)
+        hold = change.before.order.holds[released.name or released.reason]
+        if (number := parcel_held_for_label(hold, "cash")) and label_omits_cash(change.before, number):
+            return [f"parcel {number} would ship with a label that does not collect its cash on delivery"]
+        is_deliberate = self.name or self.reason or context.request_id or hold.by == context.actor
+        own_releases = [event.at for event in context.recorded(orders.HoldReleased) if event.by == context.actor]
+        if not is_deliberate and own_releases and context.now - own_releases[-1] < timedelta(days=1):
+            return [Text("you have already released a hold of this order, and this would end ", hold_names([hold]))]
+        return []
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)
@@ -255,14 +265,13 @@ class ReleaseOrder(OrderCommand):
         return Text("the order ships ", goods_to_ship(after)) if differs_from_shop else ""
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        released = earlier.find(orders.HoldReleased)
-        try:
-            holds = holds_to_release(earlier.before.order, self.reason, self.name or "")
-        except CommandRefused:
+        """Releases up to 0.11.0 could end several holds with one request."""
+        released = [
+            event for event in earlier.find(orders.HoldReleased) if self.name in {None, event.name or event.reason}
+        ]
+        if not self.name and any(event.name[:1].islower() for event in released):  # a named hold needs its name
             return False
-        # Version 0.3.0 released only one unnamed hold of each reason.
-        has_same_reasons = {hold.reason for hold in holds} == {event.reason for event in released}
-        return has_same_reasons and {event.name or event.reason for event in released} <= {hold.name for hold in holds}
+        return bool(released) and all(self.reason in {None, event.reason} for event in released)
 
 
 @redact_repr("note")

@@ -26,13 +26,14 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.order.events import EditRequested, ShippingPolicy
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.accounts.balance import outside_account, to_refund, to_release
+from orderwright.domain.process.accounts.balance import balance, outside_account, to_refund, to_release
 from orderwright.domain.process.accounts.capture_amounts import value_remaining
 from orderwright.domain.process.accounts.payer import CASH_ON_DELIVERY, joins_promise, promised_first
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
+from orderwright.domain.process.payments.amount_due import still_to_pay
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.parcel_notices import packing_notice
 from orderwright.domain.redaction import redact_repr
@@ -64,7 +65,8 @@ class EditOrder(OrderCommand):
         paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
             encrypted, like a note. Omit both to add the difference to an open invoice or to the cash on delivery.
         revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
-        notify: Whether to email the customer about the edit and any new amount to pay.
+        notify: Whether to email the customer about the edit and any new amount to pay. By default, the customer
+            gets an email if the edit changes what is still to pay, unless the setting `amount_emails` is off.
         note: An explanation, stored in the order's history.
     """
 
@@ -79,7 +81,7 @@ class EditOrder(OrderCommand):
     payment: str | None = field(default=None, repr=False)
     paid_by: str | None = None
     revision: int | None = None
-    notify: bool = False
+    notify: bool | None = None
     note: str = ""
 
     def validate(self) -> dict[str, object]:
@@ -116,6 +118,8 @@ class EditOrder(OrderCommand):
         edit = structs.replace(priced, out_of_stock=edit_goods.preview(view, priced, context).out_of_stock)
         _require_shippable(view, edit)
         self._require_payment(view, edit, context)
+        if self.notify is None and context.policy.amount_emails:
+            edit = structs.replace(edit, notify=_changes_amount_to_pay(view, edit))
         return (*remove_unused_texts(view, context), (order_stream(view.order_id), (edit,)))
 
     def effect(self, change: Transition) -> Effect:
@@ -163,6 +167,8 @@ class EditOrder(OrderCommand):
         except CommandRefused:
             return False
         [stored] = earlier.find(EditRequested)
+        if self.notify not in {None, stored.notify}:
+            return False
         is_same_token = stored.token in {edit.token, self.payment}  # earlier releases did not encrypt it
         payer = context.decrypt(stored.paid_by_note) if stored.paid_by_note else stored.paid_by
         is_same_request = _is_same_request(edit, stored) or _is_same_request(unscaled, stored)
@@ -262,7 +268,7 @@ class EditOrder(OrderCommand):
             token=stored_token(self.payment or "", view, context),
             paid_by=ENCRYPTED_PAYER if payer else self.paid_by or "",
             paid_by_note=payer,
-            notify=self.notify,
+            notify=bool(self.notify),
             by=context.actor,
             note=context.encrypt(view, self.note),
             at=context.now,
@@ -382,6 +388,14 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
         )
 
 
+def _changes_amount_to_pay(view: OrderView, edit: EditRequested) -> bool:
+    """Return whether the edit changes an open invoice, an awaited transfer or the cash on delivery."""
+    if edit.due:
+        return edit.paid_later
+    awaited = still_to_pay(view)
+    return awaited > 0 and balance(edit_rules.as_edited(view, edit, edit.at)).awaited != awaited
+
+
 def _with_scaled_tax(view: OrderView, swap: Swap) -> Swap:
     """Give a new price for the same SKU the line's proportion of tax, including its part of the order's tax."""
     line = view.placed.lines_by_number().get(swap.line)
@@ -397,8 +411,7 @@ def _with_scaled_tax(view: OrderView, swap: Swap) -> Swap:
 
 def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:
     """Compare two edits without components, `digital`, omitted names and swaps' weights, whose sources can change."""
-    same_fields = edit.units == stored.units and edit.notify == stored.notify
-    if not same_fields or len(edit.ordered_lines()) != len(stored.ordered_lines()):
+    if edit.units != stored.units or len(edit.ordered_lines()) != len(stored.ordered_lines()):
         return False
     pairs = zip(edit.ordered_lines(), stored.ordered_lines(), strict=True)
     for new, old in pairs:

@@ -77,6 +77,11 @@ class Catalogs:
         found = [source.get(each, {}) for each in language_fallbacks(tag) for source in (self.own, self.builtin)]
         return [key for key in self.builtin[ENGLISH] if not any(key in texts for texts in found)]
 
+    def is_builtin(self, key: str, preferred: str) -> bool:
+        """Return whether a reader of this language gets a built-in text for the key, instead of the shop's own."""
+        text = self.translator(preferred).texts[key]
+        return any(text is texts.get(key) for texts in self.builtin.values())
+
     def translator(self, preferred: str) -> Translator:
         tags = [*language_fallbacks(preferred), *language_fallbacks(self.language), ENGLISH]
         sources = (self.own, self.builtin)

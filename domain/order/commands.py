@@ -260,7 +260,7 @@ class PlaceHold(OrderCommand, frozen=True, kw_only=True):
 
 
 class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
-    """Release the hold with this `name` (by default, the reason). Without either, release all unnamed holds."""
+    """Release the hold with this `name` (by default, the reason)."""
 
     reason: events.HoldReason | None
     note: Note
@@ -269,11 +269,8 @@ class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
     name: str = ""
 
     def decide(self, order: Order) -> Events:
-        if name := self.name or self.reason:
-            holds = [hold for hold in order.holds.values() if hold.name == name]
-        else:
-            holds = [hold for hold in order.holds.values() if not hold.is_named]
-        return [_release(hold, self.note, self.by, self.at) for hold in holds]
+        hold = order.holds.get(self.name or self.reason or "")
+        return [_release(hold, self.note, self.by, self.at)] if hold else []
 
 
 @redact_repr("token")

@@ -1,4 +1,4 @@
-"""Rules for the names of holds, and for which holds a release applies to.
+"""Rules for the names of holds, and for which hold a release ends.
 
 A name that the holder chose starts with a lowercase letter. An unnamed hold is identified by its reason (`OTHER`), and
 a further unnamed hold with that reason also by its ordinal (`OTHER-2`).
@@ -37,12 +37,12 @@ def generated_name(order: Order, reason: HoldReason) -> str:
     return f"{reason}-{order.holds_placed + 1}" if reason in order.holds else ""
 
 
-def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list[Hold]:
-    """Return the hold with this name or, without a name, every unnamed hold with a matching reason.
+def hold_to_release(order: Order, reason: HoldReason | None, name: str) -> Hold | None:
+    """Return the hold with this name or, without a name, the only hold with a matching reason.
 
-    Of the unnamed holds that the shop's hold rule placed, only the oldest is returned: each is a separate check.
-    Raises `CommandRefused` if the name is unknown or has another reason, or if a request without a name matches named
-    holds and the order never had a matching unnamed one. Any other request without an active hold returns no holds.
+    Raises `CommandRefused` if the name is unknown or has another reason, or if several holds match. A named hold needs
+    its name, so a request without one is refused too, unless it may repeat the release of an unnamed hold.
+    Any other request without an active hold returns None.
     """
     if name:
         known = [hold for hold in order.all_holds if hold.name == name]
@@ -51,12 +51,11 @@ def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list
             raise CommandRefused(f"the order has no hold named {name}; {active}", field="name", code="not_found")
         if reason not in (None, known[-1].reason):
             raise CommandRefused(f"the hold {name} has the reason {known[-1].reason}, not {reason}", field="reason")
-        return [order.holds[name]] if name in order.holds else []
+        return order.holds.get(name)
     matching = [hold for hold in order.holds.values() if reason in (None, hold.reason)]
     ever_had_unnamed = any(not hold.is_named for hold in order.all_holds if reason in (None, hold.reason))
-    if matching and not ever_had_unnamed:
+    if len(matching) > 1 or (matching and not ever_had_unnamed):
+        cause = "a release ends one hold" if len(matching) > 1 else "a named hold is released only by its name"
         names = ", ".join(hold.name for hold in matching)
-        raise CommandRefused(f"a named hold is released only by its name; specify one of {names}", field="name")
-    unnamed = [hold for hold in matching if not hold.is_named]
-    later_rule_holds = [hold for hold in unnamed if hold.rule_reason][1:]
-    return [hold for hold in unnamed if hold not in later_rule_holds]
+        raise CommandRefused(f"{cause}; specify one of {names}", field="name", code="hold_required")
+    return next((hold for hold in matching if not hold.is_named), None)

@@ -17,7 +17,7 @@ from orderwright.domain.process.core.context import Changes, Context, after, on_
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.departures import require_parcel
-from orderwright.domain.process.shipping.duties import release_duties_hold
+from orderwright.domain.process.shipping.label_holds import release_label_hold
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.stock.backorders import available_units
 from orderwright.domain.process.stock.parcel_contents import create_parcel, withdraw_parcel
@@ -48,9 +48,9 @@ def move_parcel(view: OrderView, number: int, destination: str, context: Context
     )
     changes = withdraw_parcel(view, number, "moved", context)
     changes += ((order_stream(view.order_id), (assigned,)),)
-    changes += create_parcel(view, assignment, context.policy.setup_of(destination), context)
+    changes += create_parcel(view, assignment, context.policy.setup_for(view.placed, destination), context)
     changes += _copy_details(after(view, changes), parcel, new_number, context)
-    return changes + release_duties_hold(view, number, by, context)  # the new parcel gets its own hold
+    return changes + release_label_hold(view, number, by, context)  # the new parcel gets its own hold
 
 
 def _is_at(view: OrderView, parcel: fulfillments.Fulfillment, warehouse: str) -> bool:

@@ -136,6 +136,7 @@ def policy(settings: Settings) -> Policy:
         label_keys_expire=not (carrier and carrier.keeps_label_keys),
         labels_are_duty_paid=duty_paid is True,
         duty_paid_countries=() if isinstance(duty_paid, bool) else duty_paid,
+        labels_omit_cash=settings.carrier_service not in {"", "manual"},
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),

@@ -21,7 +21,7 @@ COLUMNS = ["bundle", "component", "quantity", "price_weight", "name"]
 MAX_LISTED_ORDERS = 10
 _WEIGHT_HELP = (
     "the value of one unit of a component, such as its price in cents; the bundle's price is split in proportion. "
-    "Give one for every component, or none to value all units equally"
+    "Required for every component, unless there is only one"
 )
 
 
@@ -44,8 +44,8 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None,
         typer.Option(
-            help="CSV file with one row per component and the columns `bundle`, `component`, `quantity` and, "
-            "optionally, `price_weight` and `name`",
+            help="CSV file with one row per component and the columns `bundle`, `component`, `quantity`, "
+            "`price_weight` and, optionally, `name`",
             exists=True,
         ),
     ] = None,

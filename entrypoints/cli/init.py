@@ -214,7 +214,7 @@ def _ask_until_valid(cli: Cli, values: Values, name: str) -> Values:
             for missing in missing_settings(_validate(known | answers)):
                 if missing.name.startswith("ship_from."):
                     warehouse = missing.name.removeprefix("ship_from.")
-                    answers["ship_from"] = values.get("ship_from", {}) | _ask_for_sender(cli, warehouse)
+                    answers["ship_from"] = (values | answers).get("ship_from", {}) | _ask_for_sender(cli, warehouse)
                 else:
                     answers[missing.name] = _ask(missing.name, missing.choices, None)
             _check(known | answers)

@@ -50,7 +50,9 @@ class SimulatedUsers:
     def define_bundles(self) -> None:
         """Set the recipes of the scenario's bundles."""
         recipes = {
-            bundle: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in components.items()]
+            bundle: [
+                BundleComponent(sku=sku, quantity=quantity, price_weight=1) for sku, quantity in components.items()
+            ]
             for bundle, components in scenario.BUNDLES.items()
         }
         self._runtime.bundle_catalog().set(recipes, actor="demo")

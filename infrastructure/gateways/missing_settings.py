@@ -20,9 +20,9 @@ def missing_settings(settings: Settings) -> Iterator[MissingSetting]:
     for name, choices in _BUILT_IN_CHOICES.items():
         if not getattr(settings, name) and not settings.gateway_url:
             yield MissingSetting(name, f"{choices}, {_CUSTOM}; or set gateway_url")
-    for provider in providers.PROVIDERS:
-        if provider.is_selected(settings):
-            yield from provider.missing(settings)
+    selected = [provider for provider in providers.PROVIDERS if provider.is_selected(settings)]
+    by_name = {setting.name: setting for provider in selected for setting in provider.missing(settings)}
+    yield from by_name.values()  # EasyPost and SMTP both need `ship_from`, and the stricter one comes last
     if settings.carrier_service == "manual" and "" in settings.warehouse_services:
         yield MissingSetting("warehouse_service", "manual, because staff buy the labels", stops_worker=False)
     if settings.customer_url and not settings.customer_link_keys:

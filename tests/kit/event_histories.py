@@ -114,7 +114,7 @@ class HistoryGenerator:
         by = {"note": "Ada Private called", "by": "eve", "at": self.now}
         commands: list[orders.OrderCommand] = [
             orders.PlaceHold(reason=HoldReason.OTHER, **by),  # type: ignore[arg-type]
-            orders.ReleaseHold(reason=None, **by),  # type: ignore[arg-type]
+            orders.ReleaseHold(reason=None, name=next(iter(view.order.holds), "OTHER"), **by),  # type: ignore[arg-type]
             orders.RequestCancellation(reason=CancelReason.CUSTOMER, handed_over=view.handed_over(), **by),  # type: ignore[arg-type]
         ]
         try:

@@ -5,8 +5,10 @@ from datetime import UTC, datetime, time, timedelta, tzinfo
 from math import ceil
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from orderwright.domain.fulfillment import Sender
+from orderwright.domain.order import OrderPlaced
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.order.holds import RuleHold
 from orderwright.domain.order.state import Order
@@ -49,6 +51,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     """Whether the carrier adapter buys duty-paid (DDP) labels for every destination."""
     duty_paid_countries: tuple[str, ...] = ()
     """The destinations that get duty-paid labels even if `labels_are_duty_paid` is false."""
+    labels_omit_cash: bool = False
+    """Whether a carrier adapter buys the labels. Its request has no amount for cash on delivery."""
     authorization_life: timedelta = timedelta(days=7)
     """The assumed lifetime of an authorization with an unknown expiry, such as one that an operator confirmed."""
     authorization_margin: timedelta = timedelta(hours=1)
@@ -99,6 +103,12 @@ class Policy(Struct, frozen=True, kw_only=True):
     def setup_of(self, warehouse: str) -> WarehouseSetup:
         """Return how the warehouse ships new parcels."""
         return self.warehouse_setups.get(warehouse) or WarehouseSetup(sender=self.sender)
+
+    def setup_for(self, placed: OrderPlaced, warehouse: str) -> WarehouseSetup:
+        """Return how the warehouse ships this order's new parcels. Staff buy the labels that must collect cash."""
+        setup = self.setup_of(warehouse)
+        is_label_left_to_staff = placed.cash_on_delivery and self.labels_omit_cash and setup.sender == "person"
+        return replace(setup, buys_label=True) if is_label_left_to_staff else setup
 
     def calendar_return_window(self) -> ReturnWindow:
         """Return `return_window` as whole days in the shop's time zone."""

@@ -3,7 +3,7 @@
 The transaction that changes the amount also stores `AmountNoticePrepared`, so earlier changes never cause an email.
 Refunds, returns, claims, withdrawn refunds, payments, edits and cancellations all get a notice, except in these cases:
 
-- The shop has turned `amount_emails` off, or an edit has no `notify`.
+- The shop has turned `amount_emails` off, or an edit has `notify` off.
 - The customer has paid everything. The earlier emails say that a customer who has paid need not do anything.
 - Staff write off a bad debt, which does not release the customer from it.
 - The email about the edit or the cancellation states the amount, or says that the whole order is cancelled.

@@ -36,12 +36,14 @@ class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
       connected shop lets its customers pay that way after shipping.
 
     `has_bought_label` means that the parcel has a label from Orderwright, which never requests cash on delivery.
+    `lacks_label` means that staff must buy the label.
     """
 
     kind: Literal["collect", "check", "unpaid"]
     amount: Money | None = None
     reason: str = ""
     has_bought_label: bool = False
+    lacks_label: bool = False
     pay_later_method: str = ""
 
     @property
@@ -57,6 +59,8 @@ class PaymentOnDelivery(Struct, frozen=True, kw_only=True):
     @property
     def staff_instruction(self) -> str:
         """The instruction with a warning about the label. The packing slip omits it, because the customer reads that."""
+        if self.lacks_label:
+            return Text(self.instruction, ". Buy a label with cash on delivery in the carrier's portal")
         if not self.has_bought_label:
             return self.instruction
         return Text(
@@ -85,12 +89,17 @@ def payment_on_delivery(
         method = read.payment_method if read and read.is_paid_later else ""
         return None if is_recorded else PaymentOnDelivery(kind="unpaid", pay_later_method=method)
     has_bought_label = bool(parcel.tracking) and parcel.followed and tracking in {"", parcel.tracking}
-    if reason := doubt(view):
-        return PaymentOnDelivery(kind="check", reason=reason, has_bought_label=has_bought_label)
-    amount = parcel_cash.shares(view, {number: by_line(units)}).get(number)
-    if not amount:
+    reason = doubt(view)
+    amount = 0 if reason else parcel_cash.shares(view, {number: by_line(units)}).get(number)
+    if not (reason or amount):
         return None
-    return PaymentOnDelivery(kind="collect", amount=view.money(amount), has_bought_label=has_bought_label)
+    return PaymentOnDelivery(
+        kind="check" if reason else "collect",
+        amount=view.money(amount) if amount else None,
+        reason=reason,
+        has_bought_label=has_bought_label,
+        lacks_label=parcel.buys_label() and not tracking,
+    )
 
 
 def due_for_parcel(view: OrderView, number: int) -> int:

@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain import returns
+from orderwright.domain.bundles import require_priced
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.payment import RefundReason
@@ -169,6 +170,8 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     """Return the refund for the settled units: their price, less the fee, uncollected cash and earlier refunds."""
     placed = paid.placed
     units = units_of(paid, paid_quantities(view, paid, settled.units))
+    if not paid.process.shop.is_connector(terms.by):  # a connected shop has stated the amount
+        require_priced(placed.bundles, units, "replace it, or settle without a refund and then refund an amount")
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     order_fees = order_charges.not_refunded(paid).order_fees if terms.order_fees else 0
     if terms.order_fees and not order_fees:

@@ -33,8 +33,8 @@ from orderwright.domain.process.core.context import (
     on_stocks,
 )
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.duties import release_duties_hold
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
+from orderwright.domain.process.shipping.label_holds import release_label_hold
 from orderwright.domain.process.shipping.printouts import may_leave_with_old_label
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.text_changes import check_service_shipment
@@ -80,7 +80,7 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     if has_allocation:
         changes += deduct_allocated(view, number, context)
         changes += _release_label_hold(view, number, by, context)
-        changes += release_duties_hold(view, number, by, context)
+        changes += release_label_hold(view, number, by, context)
         changes += check_service_shipment(view, number, context)
     if may_leave_with_old_label(view, number, tracking):
         changes += request_check(view, number, "label", parcel.units, context)

@@ -20,7 +20,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.shipping.departures import deduct_allocated
-from orderwright.domain.process.shipping.duties import hold_for_duties
+from orderwright.domain.process.shipping.label_holds import hold_for_label
 from orderwright.domain.shipping import CustomsEntry, ParcelDetails, ParcelItem
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money, OrderLine, Units
@@ -31,7 +31,7 @@ MAX_HANDOVER_WAIT = timedelta(hours=1)
 
 def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request a label. A retry uses the same address as the first attempt."""
-    if holds := hold_for_duties(view, key.part, context):
+    if holds := hold_for_label(view, key.part, context):
         return StepResult(changes=holds)
     parcel = view.fulfillments[key.part]
     address = parcel.address if parcel.open else view.order.address

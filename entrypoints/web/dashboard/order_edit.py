@@ -2,12 +2,11 @@
 
 import re
 from collections.abc import Iterator
-from dataclasses import replace
 from functools import partial
 
 from werkzeug import Request
 
-from orderwright.application.commands.result import Effect, KeyConflict, OrderChanged
+from orderwright.application.commands.result import Effect, OrderChanged
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
@@ -16,12 +15,11 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.edits.rules import revision
-from orderwright.domain.process.payments.amount_due import still_to_pay
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command, unit_texts
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, note, parse_amount, whole_number
+from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
-from orderwright.entrypoints.web.dashboard.orders import current_total, form_lines
+from orderwright.entrypoints.web.dashboard.orders import form_lines
 from orderwright.entrypoints.web.dashboard.products import require_name, with_names
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
@@ -48,8 +46,7 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
         "max_lines": MAX_FORM_LINES,
         "new_rows": NEW_ROWS,
         "has_gateway": context.runtime.gateway.payment_features.has_gateway,
-        "pays_later": payer.promised(view.placed) > 0,
-        "amount_emails": context.runtime.settings.amount_emails,
+        "emails_amount": payer.promised(view.placed) > 0 and context.runtime.settings.amount_emails,
         "filled_rows": _filled(context.request, "new_line"),
     }
     return Page(f"forms/{name}.html", data)
@@ -68,7 +65,7 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         payment=_text(request, "payment") or None,
         paid_by=_text(request, "paid_by") or None,
         revision=whole_number(request, "revision", maximum=_MAX_REVISION),
-        notify="notify" in request.form,
+        notify=None if "notify_amount" in request.form and "notify" not in request.form else "notify" in request.form,
         note=note(request),
     )
     for match in filter(None, map(_SKU_FIELD.fullmatch, request.form)):
@@ -77,8 +74,6 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
     new_lines: list[Swap | NewLine] = [*command.swap, *command.add]
     names = {line.sku: line.name for line in new_lines if line.name}
     try:
-        if "notify_amount" in request.form and not command.notify:
-            command = replace(command, notify=_changes_amount_to_pay(context, command))
         explain = partial(_explain, command, sends_email=context.sends_email)
         return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain, names=names)
     except OrderChanged as error:
@@ -87,23 +82,6 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         reason = _CHANGED if command.revision != revision(view) else error.reason
         pending = ". Another change of the order is still in progress" if is_busy and reason is _CHANGED else ""
         raise CommandRefused(reason + pending, field="conflict") from None
-
-
-def _changes_amount_to_pay(context: RequestContext, command: EditOrder) -> bool:
-    """Preview an edit that has no `notify`. A form that is submitted again gets the same answer as before."""
-    key = idempotency_key(context.request)
-    try:
-        confirmed = replace(command, confirm=True)  # the review page shows any doubt
-        result = context.runtime.handler().execute(confirmed, actor=context.user.actor, key=key, dry_run=True)
-    except KeyConflict:  # the form has already requested its edit with `notify`
-        return True
-    effect = result.effect
-    if not result.applied or effect.surcharge:
-        return False
-    view = context.order_view(command.order_id)
-    if effect.settled:
-        return payer.joins_promise(view, command.paid_by)
-    return still_to_pay(view) > 0 and effect.total != view.money(current_total(view))
 
 
 def _filled(request: Request, prefix: str) -> list[int]:
@@ -171,6 +149,8 @@ def _explain(command: EditOrder, effect: Effect, *, sends_email: bool) -> Iterat
         yield "Parcel", "The new units join a waiting parcel where they can, which then gets a new label."
     if command.notify:
         yield "Email", "The customer gets an email." if sends_email else "The customer gets no email."
+    elif command.notify is None and sends_email:
+        yield "Email", "The customer gets an email if the amount to pay changes."
 
 
 def _money(command: EditOrder, effect: Effect) -> Iterator[str]:

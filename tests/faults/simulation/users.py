@@ -110,7 +110,10 @@ class Users:
         """Change the recipes before each new order, while earlier orders are still being resubmitted."""
         rng = seeded_rng(self._world.scenario.seed, "recipes", number)
         recipes = {
-            name: [BundleComponent(sku=sku, quantity=rng.randint(1, 2)) for sku in rng.sample(SKUS, rng.randint(2, 3))]
+            name: [
+                BundleComponent(sku=sku, quantity=rng.randint(1, 2), price_weight=1)
+                for sku in rng.sample(SKUS, rng.randint(2, 3))
+            ]
             for name in BUNDLES
         }
         BundleCatalog(self._world.database.store).set(recipes, actor="staff")
@@ -150,9 +153,11 @@ class Users:
         self.execute(f"holds {order_id} as {name}", hold, name or "ann")
 
     def release(self, order_id: str) -> None:
-        """Release the unnamed holds. Then one holder releases its named hold."""
+        """Release the only hold, or else each unnamed one. Then one holder releases its named hold."""
         self.execute(f"releases {order_id}", ReleaseOrder(order_id))
         order = self._world.oracle.orders.get(order_id)
+        for unnamed in [name for name in order.holds if name.isupper()] if order else []:
+            self.execute(f"releases {unnamed} of {order_id}", ReleaseOrder(order_id, name=unnamed))
         if name := next((name for name in HOLDERS if order and name in order.holds), None):
             self.execute(f"releases {name} of {order_id}", ReleaseOrder(order_id, name=name), name)
 

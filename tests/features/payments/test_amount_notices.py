@@ -79,6 +79,7 @@ def test_a_claim_for_everything_says_that_nothing_is_left_to_pay(shop, inbox, la
         payment(3000),
         c.CancelOrder("o1", lines={2: 1}),
         c.EditOrder("o1", remove={2: 1}, notify=True),
+        c.EditOrder("o1", remove={2: 1}),
     ],
 )
 def test_a_change_before_shipping_sends_one_email(shop, inbox, command, fields):
@@ -201,13 +202,32 @@ def test_a_transfer_that_is_partly_paid_before_its_hold_gets_its_deadline(shop, 
 @pytest.mark.parametrize("letters", [(), ("amount_changed",)])
 @pytest.mark.parametrize("fields", [{}, {"cash_on_delivery": 4390}, {"wait_for_payment": True}])
 @pytest.mark.parametrize("edit", [{"remove": {2: 1}}, {"add": [c.NewLine(sku="cup", quantity=1, amount=500)]}])
-def test_an_edit_without_notify_sends_no_email(letters, fields, edit):
+def test_an_edit_with_notify_off_sends_no_email(letters, fields, edit):
     with closing(Shop(Policy(sender="person", letters=letters))) as shop:
         place(shop, **fields)
         earlier = len(order_emails(shop.view("o1")))
-        shop.do(c.EditOrder("o1", **edit))
+        shop.do(c.EditOrder("o1", **edit, notify=False))
         assert shop.view("o1").order.edits[0].applied_at
         assert len(order_emails(shop.view("o1"))) == earlier
+
+
+def test_an_edit_that_raises_the_invoice_sends_one_email_by_default(shop, inbox):
+    place(shop)
+    add = c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=2000)])
+    assert [shop.do(add, key="k").status for _ in range(2)] == ["applied", "duplicate"]
+    [message] = inbox
+    assert "€63.90 is still to pay" in text_of(message)
+
+
+@pytest.mark.parametrize(
+    ("edit", "amount_emails"), [({"swap": [c.Swap(line=1, sku="pot")]}, True), ({"remove": {2: 1}}, False)]
+)
+def test_an_edit_sends_no_email_by_default_if_the_amount_stays_or_the_notices_are_off(shop, edit, amount_emails):
+    place(shop)
+    shop.restart(amount_emails=amount_emails)
+    shop.do(c.EditOrder("o1", **edit))
+    assert shop.view("o1").order.edits[0].applied_at
+    assert not order_emails(shop.view("o1"))
 
 
 def test_a_shop_can_turn_off_the_notices_of_its_open_orders(shop):

@@ -147,7 +147,7 @@ def test_the_new_parcel_collects_the_cash(shop):
     assert (amount_to_collect(shop.view("o1"), 1), amount_to_collect(shop.view("o1"), 2).amount) == (None, 4499)
 
 
-def test_the_new_parcel_takes_over_the_measurements_and_the_hold_for_duties(shop):
+def test_the_new_parcel_takes_over_the_measurements_and_the_hold_for_label(shop):
     shop.submit(duties_paid=True)
     shop.do(c.SetParcelDetails("o1", weight_g=900, service="USPS:Priority"))
     shop.do(MOVE)

@@ -41,7 +41,7 @@ def test_only_the_release_of_the_named_hold_buys_an_ordinary_label(shop):
     assert [action.name for action in item.actions[:2]] == [ActionName.REPORT_SHIPPED, ActionName.RELEASE_HOLD]
     shop.do(c.SetParcelDetails("o1", weight_g=500))
     shop.do(c.HoldOrder("o1"))
-    shop.release()
+    shop.do(c.ReleaseOrder("o1", name="OTHER"))
     assert (holds(shop), labels(shop)) == (["duties-1"], [0])
     shop.do(c.ReleaseOrder("o1", name="duties-1"))
     assert (holds(shop), labels(shop)) == ([], [1])

@@ -343,7 +343,10 @@ def test_a_return_of_an_uncounted_product_can_be_restocked_and_leaves_it_uncount
 
 def test_a_bundle_with_an_uncounted_component_is_limited_by_the_others(connect):
     shop = connect(**FOLLOW)
-    parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="CARD", quantity=1)]
+    parts = [
+        BundleComponent(sku="CUP", quantity=2, price_weight=1),
+        BundleComponent(sku="CARD", quantity=1, price_weight=1),
+    ]
     shop.pipeline.client.set_bundle("SET", parts)
     shop.fake.add_product("CARD", stock=None)
     shop.fake.add_product("SET", stock=10)

@@ -3,7 +3,9 @@
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.ports.bundles import RecipeChange
 from orderwright.application.returns.queries import return_entry
+from orderwright.domain.bundles import Component
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_rules
@@ -302,3 +304,19 @@ def test_a_refund_of_a_whole_line_covers_its_unshipped_unit_when_staff_cancel_th
     shop.execute(c.CancelOrder, order)
     shop.settle()
     assert [item for item in shop.items(order) if item.kind == "money_owed"] == []
+
+
+@only_woocommerce
+def test_the_shops_refund_settles_a_component_of_a_bundle_without_weights(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    recipe = (Component(sku="CUP", quantity=1), Component(sku="TEA", quantity=1))
+    with shop.runtime.storage.store().transaction() as transaction:
+        transaction.bundles.save([RecipeChange("SET", recipe, "bundle SET: set")], "staff")
+    shop.fake.add_product("SET", stock=5)
+    order = delivered(shop, {"SET": 1})
+    shop.fake.refund(order, {"SET": 1})
+    shop.settle()
+    shop.execute(c.ReceiveReturn, order, number=1, lines={2: 1}, restock=True)
+    shop.execute(c.SettleReturn, order, number=1, resolution="none")
+    shop.settle()
+    assert (outcome(shop.view(order)), balance(shop.view(order)).owed) == (("settled", 500), 0)

@@ -14,7 +14,7 @@ from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.provider_ledgers import email_ledger, stripe_ledger
 from tests.kit.deployment.load import Order
 from tests.kit.servers.ports import reserve_port
-from tests.kit.servers.smtp import PASSWORD, USER, SmtpServer, smtp_server
+from tests.kit.servers.smtp import PASSWORD, SHIP_FROM, USER, SmtpServer, smtp_server
 from tests.kit.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
 StripeObject = dict[str, Any]
@@ -90,6 +90,7 @@ class FakeProviders:
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://{quote(USER)}@127.0.0.1:{self.mail.port}",
             "ORDERWRIGHT_MAIL_PASSWORD": PASSWORD,
             "ORDERWRIGHT_MAIL_FROM": "The shop <orders@shop.example>",
+            "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
         }
 
     def check_out(self, orders: Sequence[Order], card: str = "pm_card_visa") -> None:

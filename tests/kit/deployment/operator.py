@@ -11,7 +11,7 @@ from tests.kit.fork_server import Child
 CONCURRENCY = 4
 HOLDS_BEFORE_CANCEL = 3
 FINAL_EXIT_CODES = {0, 3}  # exit codes for applied and too late
-HELD = "SELECT order_id, position FROM order_summary_v1 WHERE stage = 'held' ORDER BY order_id"
+HELD = "SELECT order_id, position, holds[1] FROM order_summary_v1 WHERE stage = 'held' ORDER BY order_id"
 SHORTAGES = "SELECT warehouse, sku FROM stock_levels_v1 WHERE on_hand - allocated < backordered"
 
 
@@ -28,12 +28,10 @@ class Operator:
     def work(self) -> None:
         """Handle newly held orders and restock backordered SKUs."""
         held = self._observer.query(HELD) or []
-        new = [
-            (order_id, position) for order_id, position in held if self._handled_positions.get(order_id, 0) < position
-        ]
-        codes = self.run([self._decision(order_id) for order_id, _ in new])
+        new = [row for row in held if self._handled_positions.get(row[0], 0) < row[1]]
+        codes = self.run([self._decision(*row) for row in new])
         self._handled_positions.update(
-            entry for entry, code in zip(new, codes, strict=True) if code in FINAL_EXIT_CODES
+            row[:2] for row, code in zip(new, codes, strict=True) if code in FINAL_EXIT_CODES
         )
         self.receive([(warehouse, sku, 100) for warehouse, sku in self._observer.query(SHORTAGES) or []])
 
@@ -61,11 +59,11 @@ class Operator:
             codes += [_wait(process) for process in running]
         return codes
 
-    def _decision(self, order_id: str) -> list[str]:
+    def _decision(self, order_id: str, position: int, reason: str) -> list[str]:
         self._released[order_id] += 1
         if self._released[order_id] % HOLDS_BEFORE_CANCEL == 0:
             return ["orders", "cancel", order_id, "--reason", "staff", "--note", "held repeatedly"]
-        return ["orders", "release", order_id, "--note", "reviewed"]
+        return ["orders", "release", order_id, "--reason", reason, "--note", "reviewed", "--key", f"at-{position}"]
 
 
 def _wait(process: Child) -> int:

@@ -255,7 +255,10 @@ class Pipeline:
         self.command(order_id, orders.PlaceHold(reason=reason, note="", by="ann", at=self.now, until=until))
 
     def release(self, order_id: str, reason: orders.HoldReason | None = None) -> None:
-        self.command(order_id, orders.ReleaseHold(reason=reason, note="", by="ann", at=self.now))
+        """Release the hold with this reason, or else each unnamed hold in turn."""
+        holds = self.views[order_id].order.holds
+        for name in [reason] if reason else [name for name, hold in holds.items() if not hold.is_named]:
+            self.command(order_id, orders.ReleaseHold(reason=None, name=name, note="", by="ann", at=self.now))
 
     def cancel(self, order_id: str) -> None:
         handed_over = self.views[order_id].handed_over()

@@ -69,7 +69,7 @@ class GoodsShop(Shop):
         self.renumberings = []
         self._stock = defaultdict(stocks.Stock)
         recipes = {
-            name: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in parts.items()]
+            name: [BundleComponent(sku=sku, quantity=quantity, price_weight=1) for sku, quantity in parts.items()]
             for name, parts in BUNDLES.items()
         }
         self.catalog.set(recipes, actor="staff")

@@ -2,6 +2,7 @@
 
 import asyncio
 import email
+import json
 import logging
 import ssl
 from collections.abc import Iterator
@@ -15,6 +16,11 @@ from aiosmtpd import controller, smtp
 from tests.kit.servers.ports import reserve_port
 
 logging.getLogger("mail.log").setLevel(logging.ERROR)  # aiosmtpd logs a warning about its own code at each login
+
+_ADDRESS = {"name": "Shop", "street": "Weg 1", "postal_code": "10115", "city": "Berlin", "country": "DE"}
+SHIP_FROM = json.dumps(dict.fromkeys(("MAIN", "EAST", "WEST"), _ADDRESS))
+"""The return addresses that a worker needs to send emails."""
+SHIP_FROM_TOML = "".join(f'ship_from.MAIN.{name} = "{value}"\n' for name, value in _ADDRESS.items())
 
 USER, PASSWORD = "orders@shop.example", "geheim: schön"
 DROP, SILENCE, GONE = "drop", "silence", "gone"

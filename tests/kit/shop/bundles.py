@@ -29,5 +29,5 @@ class Bundles:
         self.catalog.set({"set": parts}, actor="staff")
 
     def define(self, sku, /, **quantities):
-        parts = [BundleComponent(sku=name, quantity=quantity) for name, quantity in quantities.items()]
+        parts = [BundleComponent(sku=name, quantity=quantity, price_weight=1) for name, quantity in quantities.items()]
         return self.catalog.set({sku: parts}, actor="staff")[0]

@@ -12,7 +12,7 @@ from orderwright import Client
 from orderwright.commands import ApproveReturn
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.waiting import await_that
 from tests.kit.web.dashboard_server import open_shop
 from tests.kit.web.driver import DashboardDriver
@@ -35,6 +35,7 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             "ORDERWRIGHT_WAREHOUSE_SERVICE": "",
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
             "ORDERWRIGHT_MAIL_FROM": "Tea & Co. <orders@shop.example>",
+            "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
             "ORDERWRIGHT_CUSTOMER_URL": f"http://127.0.0.1:{port}",
             "ORDERWRIGHT_CUSTOMER_LINK_KEYS": "k" * 32,
             "ORDERWRIGHT_CUSTOMER_FOOTER": "Tea & Co. GmbH",

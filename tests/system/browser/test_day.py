@@ -10,7 +10,7 @@ from selenium.webdriver.common.by import By
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.orders import BERLIN
 from tests.kit.program import order_line
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.waiting import await_that
 from tests.kit.web.dashboard_server import open_shop
 from tests.kit.web.users import PASSWORD, add_users
@@ -47,6 +47,7 @@ def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention
             "ORDERWRIGHT_TIME_ZONE": "Europe/Berlin",
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
             "ORDERWRIGHT_MAIL_FROM": "Shirts <orders@shop.example>",
+            "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
         }
         with open_shop(tmp_path, database, settings) as shop:
             shop.receive(*SKUS, units=opening_stock)

@@ -15,7 +15,7 @@ from psycopg.conninfo import make_conninfo
 from orderwright.application.diagnostics import heartbeat_probes
 from orderwright.infrastructure.postgres import grants
 from tests.kit.program import Program
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM_TOML, smtp_server
 from tests.kit.servers.stripe import signed
 from tests.kit.waiting import await_that
 from tests.system.deploy.services import SERVICES, Definition, drop_roles, kubernetes
@@ -58,6 +58,7 @@ def test_the_optional_services_start_and_an_erasure_is_logged(tmp_path: Path, wr
             "master_key": secrets.token_hex(24),
             "orderwright.toml": f'service_token = "s"\nmail_service = "smtp://127.0.0.1:{mail.port}"\n'
             'alert_mail = "staff@shop.example"\nmail_from = "orders@shop.example"\n'
+            f"{SHIP_FROM_TOML}"
             f'customer_url = "https://orders.shop.example"\ncustomer_link_keys = "{secrets.token_hex(32)}"\n',
         }
         for name, text in files.items():

@@ -149,7 +149,6 @@ def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
     [block] = STOCK.shell_blocks_under("Sell bundles")
     assert "TEA-SET" in shop.run(block)
     assert shop.client.get_stock("TEA-SET").available == 50
-    shop.run(f"{block.splitlines()[0]} {STOCK.span('--price-weight')}")
     shop.submit("A-1001", lines=[{"sku": "TEA-SET", "quantity": 1, "amount": 2850}], total=2850)
     order = shop.order("A-1001")
     assert [(part.sku, part.amount) for part in order.lines[0].components] == [("CUP-BLUE", 2400), ("TEA", 450)]

@@ -16,6 +16,7 @@ from tests.kit.paths import ROOT
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.simulator import Simulator
+from tests.kit.servers.smtp import SHIP_FROM
 from tests.kit.servers.smtp import smtp_server as postbox
 from tests.kit.waiting import await_that
 from tests.system.e2e.order_commands import order, place, receive
@@ -147,6 +148,7 @@ def test_mail_check_requires_sandbox_and_emails_only_the_given_address(program: 
     with postbox() as smtp_server:
         service_env = {
             "ORDERWRIGHT_MAIL_FROM": "Shop <orders@shop.example>",
+            "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{smtp_server.port}",
         }
         assert "pass --sandbox" in program.call("services", "check", "mail", **service_env).err

@@ -18,7 +18,7 @@ from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.servers.hosted import hosted_server
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.postgres import PostgresServer
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
@@ -101,6 +101,7 @@ def test_every_role_works_and_slow_pages_stop_neither_orders_nor_leases(hosted_d
             "ORDERWRIGHT_CUSTOM_STEPS": "tests.system.e2e.slow_code:hanging",
             "ORDERWRIGHT_LEASE_S": str(LEASE_S),
             "ORDERWRIGHT_MAIL_FROM": "orders@shop.example",
+            "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{stack.enter_context(smtp_server()).port}",
             "ORDERWRIGHT_PROJECTIONS": "examples.daily_revenue:DailyRevenue",
             "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings()}),

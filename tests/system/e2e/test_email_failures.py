@@ -6,7 +6,7 @@ import pytest
 
 from tests.kit.program import Program, order_line
 from tests.kit.servers.scripted_server import Peer, scripted_server
-from tests.kit.servers.smtp import DROP, smtp_server
+from tests.kit.servers.smtp import DROP, SHIP_FROM, smtp_server
 from tests.kit.waiting import await_that
 
 pytestmark = pytest.mark.process
@@ -21,6 +21,7 @@ def sending_confirmations(directory, database, mail, orders=1, rate=None):
             "GATEWAY_URL": gateway.url,
             "MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
             "MAIL_FROM": "orders@shop.example",
+            "SHIP_FROM": SHIP_FROM,
             "OPTIONAL_EMAILS": "placed",
             "RETRIES": "mail:attempts=3,backoff_s=0.01",
             "SWEEP_S": "0.1",

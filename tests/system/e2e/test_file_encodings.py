@@ -88,7 +88,7 @@ def test_a_refused_delivery_books_nothing(program: Program, tmp_path: Path) -> N
         ("stock count MAIN --dry-run --file", "Internal Reference;Quantity On Hand\nCUP;3\nЩИ-1;5\n"),
         (f"stock expect --dry-run --delivery D1 --date {datetime.now(UTC).date()} --file", STOCK),
         ("stock transfer MAIN EAST --dry-run --delivery T1 --file", "sku;quantity\n\nЩИ-1;5\nCUP;1\n"),
-        ("bundles set --file", "bundle;component;quantity\nSET;CUP;1\nSET;ЩИ-1;2\n"),
+        ("bundles set --file", "bundle;component;quantity;price_weight\nSET;CUP;1;1\nSET;ЩИ-1;2;1\n"),
         ("orders cancel --key k1 --file", "order_id\nA-1\nЩИ-1\n"),
         ("parcels shipped --carrier DHL --file", "order_id;tracking\nA-1;DR1\nЩИ-1;DR2\n"),
         ("reconcile --count", STOCK),

@@ -17,7 +17,7 @@ from orderwright import AlreadyKnown, Client
 from tests.kit.program import order_file, order_line
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.prometheus import scrape
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import SqlClient
@@ -126,6 +126,7 @@ def test_one_process_runs_every_configured_role_and_stops_them_in_order(program,
         "ORDERWRIGHT_WEB_USER_HEADER": USER_HEADER,
         "ORDERWRIGHT_ALERT_MAIL": "staff@shop.example",
         "ORDERWRIGHT_MAIL_FROM": "orders@shop.example",
+        "ORDERWRIGHT_SHIP_FROM": SHIP_FROM,
         "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{smtp.port}",
     }
     roles = FIRST_ROLES | LAST_ROLES

@@ -7,6 +7,7 @@ import pytest
 
 from tests.kit.program import Program
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
+from tests.kit.servers.smtp import SHIP_FROM_TOML
 from tests.system.upgrade.releases import FIRST_RELEASE, RELEASE_0_5_0, checkout_release
 
 pytestmark = pytest.mark.process
@@ -18,7 +19,7 @@ carrier_service = "manual"
 warehouse_service = "manual"
 mail_service = "smtp://{CLOSED_ADDRESS}"
 mail_from = "orders@shop.example"
-customer_url = "https://orders.shop.example"
+{SHIP_FROM_TOML}customer_url = "https://orders.shop.example"
 """
 VALID = SERVICES + f'customer_link_keys = "{"k" * 32}"\n'
 PROJECTION = """
@@ -33,6 +34,7 @@ class Placed(Projection):
 """
 MISTAKES = {
     "alert_mail": VALID + 'alert_mail = "a@shop.example, b@shop.example"',
+    "ship_from.MAIN": VALID.replace(SHIP_FROM_TOML, ""),
     "customer_logo": VALID + 'customer_logo = "missing.png"',
     "en.toml": VALID + 'customer_templates = "templates"',
     "secret": VALID + f'[shops.main]\nplatform = "woocommerce"\nurl = "https://{CLOSED_ADDRESS}"\nkey = "ck_1"',

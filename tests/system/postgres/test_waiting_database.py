@@ -24,7 +24,7 @@ from tests.kit.orders import order_document
 from tests.kit.postgres.backups import count_events, execute
 from tests.kit.program import ProcessResult, Program
 from tests.kit.servers.ports import reserve_port
-from tests.kit.servers.smtp import SmtpServer, smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, SmtpServer, smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 
@@ -85,6 +85,7 @@ def mail_settings(smtp: SmtpServer) -> dict[str, str]:
     return {
         "mail_service": f"smtp://127.0.0.1:{smtp.port}",
         "mail_from": "a@shop.example",
+        "ship_from": SHIP_FROM,
         "alert_mail": "b@shop.example",
     }
 

@@ -228,6 +228,8 @@ def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, t
             "detail": "read from the shop main: on hold in the shop",
         }
         before["shops sync main --dry-run"].append(reread)  # the migration has the connector record the order's link
+        for component in before["bundles list"]:
+            component["price_weight"] = None  # the old release listed a missing weight as 1
         for command in SAME_VALUES:
             assert differences(before[command], after[command]) == [], command
         new.run("orders release SWAPPED")

@@ -21,7 +21,7 @@ from tests.kit.deployment.deployment import MASTER_KEY
 from tests.kit.faults.postgres import Cluster
 from tests.kit.faults.postgres_refusals import PASSWORD, REFUSALS, create_login
 from tests.kit.servers.pgbouncer import PgBouncer
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.waiting import await_that
 from tests.kit.web.api_server import api_server
 
@@ -71,7 +71,7 @@ def test_an_alert_is_sent_during_a_refusal(cluster, login, name):
     with cluster.connect() as connection:
         connection.execute("TRUNCATE watch_notes, leases")
     times = (datetime(2026, 5, 1, 12, tzinfo=UTC) + timedelta(minutes=minute) for minute in (0, 1, 5))
-    mail = {"mail_from": "orders@shop.example", "alert_mail": "staff@shop.example"}
+    mail = {"mail_from": "orders@shop.example", "alert_mail": "staff@shop.example", "ship_from": SHIP_FROM}
     with smtp_server() as smtp, open_runtime(login, mail_service=f"smtp://127.0.0.1:{smtp.port}", **mail) as runtime:
         scan = health_scanner(runtime).scan
         worker = AlertWorker(runtime.alerts, runtime.coordination.leases, hour=7, run_scan=scan, clock=times.__next__)

@@ -54,7 +54,7 @@ def test_an_operators_concurrent_hold_does_not_hide_the_rules_reason(shop, rules
     shop.world.after_call[AssessRisk] = lambda: shop.handler.execute(hold, actor="operator")
     shop.place("o1")
     drive(shop, lambda: shop.is_idle() and not len(worker.loop.in_flight), wake_ready_jobs=True)
-    shop.handler.execute(ReleaseOrder("o1"), actor="operator")
+    shop.handler.execute(ReleaseOrder("o1", name="BUSINESS_RULE"), actor="operator")
     drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert hold_cause(shop.view("o1"), HoldReason.BUSINESS_RULE) == "Inspect"
 
@@ -65,7 +65,7 @@ def test_each_reason_of_a_rule_is_a_hold_that_needs_its_own_release(shop, rules,
     for remaining in (["Send to the ERP", "Inspect"], ["Inspect"]):
         drive(shop, shop.is_idle, wake_ready_jobs=True)
         assert [hold.rule_reason for hold in shop.view("o1").order.holds.values()] == remaining
-        shop.handler.execute(ReleaseOrder("o1"), actor="operator")
+        shop.handler.execute(ReleaseOrder("o1", name=next(iter(shop.view("o1").order.holds))), actor="operator")
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
 
 

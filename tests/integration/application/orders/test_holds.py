@@ -26,12 +26,11 @@ def names(shop):
     return list(holds)
 
 
-def test_two_unnamed_holds_with_different_notes_end_with_one_release(shop, do):
+def test_two_unnamed_holds_with_different_notes_are_separate(shop, do):
     do(HoldOrder, note="legal")
     assert do(HoldOrder, note="address").applied
     assert not do(HoldOrder, note="address").applied
     assert names(shop) == ["OTHER", "OTHER-2"]
-    assert (do(ReleaseOrder).notice, names(shop)) == ("", [])
 
 
 def test_one_of_two_unnamed_holds_is_released_by_its_generated_name(shop, do):
@@ -41,14 +40,13 @@ def test_one_of_two_unnamed_holds_is_released_by_its_generated_name(shop, do):
     assert names(shop) == ["OTHER"]
 
 
-def test_an_unnamed_release_ends_the_unnamed_holds_of_all_reasons_and_no_named_hold(shop, do):
+def test_a_release_without_a_name_ends_no_named_hold(shop, do):
     do(HoldOrder, name="legal")
     for fields in ({}, {"reason": "OTHER"}):
         with pytest.raises(CommandRefused, match="released only by its name; specify one of legal"):
             do(ReleaseOrder, **fields)
-    do(HoldOrder)
     do(HoldOrder, reason="INCORRECT_ADDRESS")
-    assert do(ReleaseOrder).events == ("HoldReleased", "HoldReleased")
+    assert do(ReleaseOrder, reason="INCORRECT_ADDRESS").events == ("HoldReleased",)
     repeated = do(ReleaseOrder)
     assert (repeated.status, repeated.notice, names(shop)) == (
         "no_change",

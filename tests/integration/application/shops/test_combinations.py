@@ -278,7 +278,10 @@ def test_a_swap_in_orderwright_is_reported(connect):
 def test_a_short_pick_of_a_bundle_is_reported(connect):
     shop = connect(settings=STAFF)
     shop.fake.add_product("SET", stock=50)
-    parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="TEA", quantity=1)]
+    parts = [
+        BundleComponent(sku="CUP", quantity=2, price_weight=1),
+        BundleComponent(sku="TEA", quantity=1, price_weight=1),
+    ]
     shop.pipeline.client.set_bundle("SET", parts)
     order = shop.order({"SET": 2})
     shop.execute(ReportShortPick, order, parcel=1, lines={shop.view(order).fulfillments[1].units[0].line: 1})

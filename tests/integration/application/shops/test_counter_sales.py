@@ -104,7 +104,10 @@ def test_sales_before_the_connection_or_the_first_stock_are_not_deducted(connect
 @pytest.mark.night
 def test_a_sold_bundle_is_deducted_as_its_components_without_disturbing_a_parcel(connect):
     shop = open_shop(connect, settings=STAFF)
-    parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="TEA", quantity=1)]
+    parts = [
+        BundleComponent(sku="CUP", quantity=2, price_weight=1),
+        BundleComponent(sku="TEA", quantity=1, price_weight=1),
+    ]
     shop.pipeline.client.set_bundle("SET", parts)
     shop.fake.add_product("SET", stock=5)
     shop.order({"CUP": 1})

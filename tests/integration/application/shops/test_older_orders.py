@@ -163,7 +163,9 @@ def test_a_count_before_the_completion_of_an_older_order_must_be_repeated(connec
 @pytest.mark.parametrize("sku", ["CUP", "SET"])
 def test_an_older_order_that_is_paid_at_its_completion_waits_only_for_the_count(connect, sku):
     shop = connect(start=False, settings=STAFF, follow_stock=True, publish_stock=True, include_unpaid=True)
-    shop.pipeline.client.set_bundle("SET", [BundleComponent(sku=part, quantity=1) for part in ("CUP", "TEA")])
+    shop.pipeline.client.set_bundle(
+        "SET", [BundleComponent(sku=part, quantity=1, price_weight=1) for part in ("CUP", "TEA")]
+    )
     shop.fake.add_product("SET", stock=20)
     order = shop.fake.checkout({sku: 2}, method="cod")
     connect_later(shop)

@@ -49,7 +49,9 @@ def test_the_recorded_grinds_a_bundle_and_a_replacement_take_the_stock_of_the_pa
     shop = connect(**FOLLOW, start=False, shipping_methods={"PostNL pakket": "standard"})
     catalog = recorded("products") + recorded("variations")
     shop.fake.products = {item["id"]: item | {"manage_stock": item["manage_stock"] is True} for item in catalog}
-    shop.pipeline.client.set_bundle("PROEF-3", [BundleComponent(sku=sku, quantity=1) for sku in ("DECAF", "HB-250")])
+    shop.pipeline.client.set_bundle(
+        "PROEF-3", [BundleComponent(sku=sku, quantity=1, price_weight=1) for sku in ("DECAF", "HB-250")]
+    )
     shop.sync(since=shop.start)
     box, decaf = place(shop, "tasting-box"), place(shop, "decaf")
     assert texts(shop, decaf) == {1: "Maling: Bonen", 2: "Maling: Espresso"}

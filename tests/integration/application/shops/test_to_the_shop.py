@@ -127,7 +127,11 @@ def test_stock_is_published_only_when_it_is_on_and_counts_each_order_once(connec
     fake.add_product("SET", stock=50)
     fake.add_product("UNKNOWN", stock=7)
     shop.pipeline.client.set_bundle(
-        "SET", [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="TEA", quantity=1)]
+        "SET",
+        [
+            BundleComponent(sku="CUP", quantity=2, price_weight=1),
+            BundleComponent(sku="TEA", quantity=1, price_weight=1),
+        ],
     )
     allocated, held = shop.order({"CUP": 3}), fake.checkout({"CUP": 1})
     shop.sync()

@@ -109,7 +109,9 @@ def test_an_exchange_takes_the_parents_stock_and_has_the_new_option(shop):
 
 
 def test_a_bundle_of_two_variations_takes_both_from_the_parent(shop):
-    shop.pipeline.client.set_bundle("PAIR", [BundleComponent(sku=sku, quantity=1) for sku in ("SHIRT-M", "SHIRT-L")])
+    shop.pipeline.client.set_bundle(
+        "PAIR", [BundleComponent(sku=sku, quantity=1, price_weight=1) for sku in ("SHIRT-M", "SHIRT-L")]
+    )
     shop.fake.add_product("PAIR", stock=9)
     follow(shop)
     order = shop.order({"PAIR": 2})

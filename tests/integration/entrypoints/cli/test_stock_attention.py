@@ -76,7 +76,10 @@ def test_a_bundle_that_no_warehouse_can_ship_is_listed_until_its_component_is_ex
     if was_stocked:
         operator.run("stock receive north lid 1 --delivery d1")
         operator.run("stock adjust north lid --reason broken -- -1")
-    for command in ("bundles set duo --component cup:1 --component lid:1", "bundles list"):
+    for command in (
+        "bundles set duo --component cup:1 --component lid:1 --price-weight cup:9 --price-weight lid:1",
+        "bundles list",
+    ):
         assert "bundle duo: no warehouse can ship it: only far has lid" in operator.run(command).output
     with Runtime(load({})[0]) as runtime:
         shop, operator.runtime = operator.shop, runtime

@@ -127,7 +127,7 @@ def test_an_order_shows_its_tags_and_holds_and_each_hold_is_released_by_name(cli
     revealed = client.get_order("o1", personal_data=True)
     assert [hold.note for hold in revealed.hold_details] == ["first", "first", "second"]
     assert client.execute(commands.ReleaseOrder("o1", name="OTHER-3"))
-    assert client.execute(commands.ReleaseOrder("o1")).notice == "the order is still on hold: legal"
+    assert client.execute(commands.ReleaseOrder("o1", name="OTHER")).notice == "the order is still on hold: legal"
     assert client.get_order("o1").status == "held"
     assert client.execute(commands.ReleaseOrder("o1", name="legal"))
     assert client.get_order("o1").holds == ()
@@ -255,7 +255,13 @@ def test_a_new_order_is_offered_no_date_after_its_expiry(client, database):
 
 def test_incoming_stock_gives_dates_to_backorders_and_to_new_orders(client, shop, database):
     soon, later = (datetime.now(UTC).date() + timedelta(days=days) for days in (3, 9))
-    client.set_bundle("set", [BundleComponent(sku="cup", quantity=2), BundleComponent(sku="pot", quantity=1)])
+    client.set_bundle(
+        "set",
+        [
+            BundleComponent(sku="cup", quantity=2, price_weight=1),
+            BundleComponent(sku="pot", quantity=1, price_weight=1),
+        ],
+    )
     client.execute(commands.ReceiveStock("WEST", "pot", 3, delivery="d1"))
     client.execute(commands.TransferStock("WEST", "pot", 3, destination="MAIN", delivery="T/1", date=soon))
     for delivery, quantity, day in (("PO 1", 4, soon), ("PO 2", 1, later)):

@@ -14,7 +14,7 @@ from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from orderwright.infrastructure.postgres_failover import Primary
 from tests.kit.contracts.dead_letters import message
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.servers.stripe import SECRET_KEY
 
 
@@ -41,6 +41,7 @@ def installation(database, stripe_account, tmp_path):
             "stripe_url": stripe_account.url,
             "mail_service": f"smtp://127.0.0.1:{smtp.port}",
             "mail_from": "orders@shop.example",
+            "ship_from": SHIP_FROM,
         }
         with Runtime(load(settings, environment={})[0]) as runtime:
             runtime.broker_admin.setup()

@@ -18,7 +18,7 @@ ORDER = Spec(orders.DECIDER)
 PLACED = an_order()
 HOLD = orders.PlaceHold(reason=HoldReason.OTHER, note="call back", by="ann", at=NOON)
 HELD = orders.HoldPlaced(reason=HoldReason.OTHER, note="call back", by="ann", at=NOON)
-RELEASE_ALL = orders.ReleaseHold(reason=None, note="", by="ann", at=LATER)
+RELEASE = orders.ReleaseHold(reason=HoldReason.OTHER, note="", by="ann", at=LATER)
 CANCEL = orders.RequestCancellation(reason=CancelReason.CUSTOMER, note="", by="bob", at=LATER)
 CANCELLATION = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=LATER)
 CLOSE = orders.CloseOrder(at=LATER)
@@ -63,7 +63,7 @@ def test_invalid_lines_or_totals_are_rejected(broken: orders.OrderPlaced, reason
     ORDER.when(orders.PlaceOrder(placed=broken)).then_refused(reason)
 
 
-@pytest.mark.parametrize("command", [HOLD, RELEASE_ALL, CANCEL, CLOSE, risk("approve")])
+@pytest.mark.parametrize("command", [HOLD, RELEASE, CANCEL, CLOSE, risk("approve")])
 def test_commands_on_a_missing_order_are_rejected(command: orders.OrderCommand) -> None:
     ORDER.when(command).then_refused("no such order")
 
@@ -95,12 +95,12 @@ def test_review_does_not_duplicate_an_operator_hold() -> None:
 
 def test_a_hold_is_placed_and_released() -> None:
     held = ORDER.given(PLACED).when(HOLD).then(HELD)
-    held.when(RELEASE_ALL).then(orders.HoldReleased(reason=HoldReason.OTHER, note="", by="ann", at=LATER))
+    held.when(RELEASE).then(orders.HoldReleased(reason=HoldReason.OTHER, note="", by="ann", at=LATER))
 
 
 def test_one_of_two_holds_can_be_released() -> None:
     address = replace(HELD, reason=HoldReason.INCORRECT_ADDRESS)
-    release = replace(RELEASE_ALL, reason=HoldReason.OTHER)
+    release = replace(RELEASE, reason=HoldReason.OTHER)
     after = ORDER.given(PLACED, HELD, address).when(release).state()
     assert set(after.holds) == {HoldReason.INCORRECT_ADDRESS}
 
@@ -234,12 +234,12 @@ def test_closing_records_the_outcome(history: list[orders.OrderEvent], outcome: 
 
 
 def test_a_second_hold_for_the_same_reason_gets_a_timer_of_its_own() -> None:
-    again = ORDER.given(PLACED, HELD).when(RELEASE_ALL).when(HOLD).state()
+    again = ORDER.given(PLACED, HELD).when(RELEASE).when(HOLD).state()
     assert again.holds[HoldReason.OTHER].ordinal == 2
 
 
 def test_releasing_a_hold_triggers_replanning() -> None:
-    assert ORDER.given(PLACED, SPLIT, HELD).when(RELEASE_ALL).state().planned_at is None
+    assert ORDER.given(PLACED, SPLIT, HELD).when(RELEASE).state().planned_at is None
 
 
 QUANTITIES = st.lists(st.integers(1, 6), min_size=1, max_size=4)
@@ -269,7 +269,7 @@ def commands(draw: st.DrawFn, state: orders.Order, number: int) -> orders.OrderC
         return draw(plans(state, number))
     others: dict[str, orders.OrderCommand] = {
         "hold": HOLD,
-        "release": RELEASE_ALL,
+        "release": RELEASE,
         "cancel": replace(CANCEL, handed_over=handed_over),
         "cancel lines": orders.CancelOpenLines(handed_over=handed_over, at=LATER),
         "risk": risk(draw(st.sampled_from(["approve", "review", "reject"]))),

@@ -99,7 +99,17 @@ def test_files_that_cannot_be_read_back_are_removed(tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "problem"),
     [
-        (("--mail-service", "smtps://me:hunter2@127.0.0.1", "--mail-from", "a@shop.example"), "must not contain"),
+        (
+            (
+                "--mail-service",
+                "smtps://me:hunter2@127.0.0.1",
+                "--mail-from",
+                "a@shop.example",
+                "--ship-from",
+                json.dumps({"MAIN": SENDER}),
+            ),
+            "must not contain",
+        ),
         (("--database-url", "postgresql://me:hunter2@127.0.0.1/shop"), "contains a password"),
         (("--alert-mail", "staff@shop.example"), "needs an SMTP server"),
         (("--carrier-service", "ups"), "easypost, manual"),
@@ -207,6 +217,8 @@ def test_doctor_warns_without_an_alert_until_the_shop_has_an_address(program, tm
 
 def test_init_names_the_settings_that_it_leaves_open_and_each_can_be_appended(program, tmp_path):
     mail = ("--mail-service", "smtp://127.0.0.1:9", "--mail-from", "a@shop.example", "--alert-mail", "b@shop.example")
+    assert "ship_from.MAIN" in program.call("init", *OFFLINE, *mail, "--config", "new/shop.toml").err
+    mail += ("--ship-from", json.dumps({"MAIN": SENDER}))
     result = program.call("init", *OFFLINE, *mail, "--time-zone", "Pacific/Honolulu", "--config", "new/shop.toml")
     assert "sent at 21:00 in Pacific/Honolulu" in result.err
     path = tmp_path / "new" / "shop.toml"

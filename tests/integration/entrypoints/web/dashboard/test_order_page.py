@@ -166,7 +166,10 @@ def test_a_waiting_line_shows_its_date_and_warns_if_the_backorder_expires_first(
 
 
 def test_a_bundle_waits_as_a_whole_and_an_overdue_delivery_is_a_warning(staff):
-    parts = [BundleComponent(sku="POT", quantity=1), BundleComponent(sku="CUP", quantity=2)]
+    parts = [
+        BundleComponent(sku="POT", quantity=1, price_weight=1),
+        BundleComponent(sku="CUP", quantity=2, price_weight=1),
+    ]
     staff.pipeline.client.set_bundle("SET", parts)
     with Runtime(load()[0]) as runtime:
         save_names(runtime.queries.products.catalog, {"POT": '<i>急須</i> "1"', "CUP": "Cup"})
