@@ -1,0 +1,38 @@
+"""The changes that can follow any order command. The handler stores them in the command's commit."""
+
+from collections.abc import Callable
+
+from orderwright.application.commands.command import CommandContext
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Changes, after, on_process
+from orderwright.domain.process.core.events import RecoveryRequested
+from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.process.payments.amount_notices import prepare_notice
+from orderwright.domain.process.payments.money_owed import has_storefront_debt, may_have_lost_repayments
+from orderwright.domain.process.stock.backorders import update_reservations
+
+LatestRestore = Callable[[], Restore | None]
+
+
+def with_consequences(
+    view: OrderView, changes: Changes, context: CommandContext, latest_restore: LatestRestore
+) -> Changes:
+    """Add what the changes mean for the reservations, emails and debts of the order and its linked orders."""
+    for order in (view, *context.linked.values()):
+        changes += update_reservations(order, after(order, changes), context)
+        changes += prepare_notice(order, changes, context)
+        changes += _request_recovery(order, changes, context, latest_restore)
+    return changes
+
+
+def _request_recovery(
+    view: OrderView, changes: Changes, context: CommandContext, latest_restore: LatestRestore
+) -> Changes:
+    """Keep the storefront from paying a debt that may repeat one whose repayment a restore has lost."""
+    if not (changes and view.order.placed and view.placed.storefront_repays):
+        return ()
+    view = after(view, changes)
+    if view.process.recovery.requested_at or not has_storefront_debt(view):
+        return ()
+    is_at_risk = may_have_lost_repayments(view, latest_restore())
+    return on_process(view, RecoveryRequested(at=context.now)) if is_at_risk else ()
