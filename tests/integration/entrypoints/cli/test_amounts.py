@@ -1,4 +1,4 @@
-"""The CLI refuses an amount without its decimal places, and says when a refund may be a repetition."""
+"""The CLI refuses an amount without its decimal places, and a refund that may be a repetition."""
 
 import pytest
 

@@ -110,3 +110,20 @@ def test_confirm_must_be_a_boolean(command, value):
     with pytest.raises(CommandRefused) as refusal:
         dataclasses.replace(command, confirm=value)
     assert refusal.value.field == "confirm"
+
+
+def test_no_client_adds_a_key_that_would_apply_a_repeated_call_again(picking, client):
+    for command in (c.CancelOrder("o1", lines={1: 1}), c.AdjustStock("north", "cup", -2, reason="broken")):
+        assert client.execute(command).applied
+        with pytest.raises(c.ConfirmationRequired):
+            client.execute(command)
+        assert client.execute(command, key="again").applied
+
+
+def test_equal_rows_of_one_file_are_summed_without_confirmation(picking, tmp_path):
+    (tmp_path / "lost.csv").write_text("warehouse,sku,quantity,reason\n" + "north,cup,-2,broken\n" * 2)
+    (tmp_path / "cancel.csv").write_text("order,line,quantity\n" + "o1,1,1\n" * 2)
+    on_hand = picking.shop.stock().on_hand
+    picking.run(f"stock adjust --file {tmp_path}/lost.csv --key k")
+    assert picking.shop.stock().on_hand == on_hand - 4
+    assert "2 x cup" in picking.run(f"orders cancel --file {tmp_path}/cancel.csv --key k --dry-run").stderr
