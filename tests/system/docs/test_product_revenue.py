@@ -10,6 +10,7 @@ from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import execute
+from tests.kit.repetitions import execute_again_if_asked
 
 PAGE = Page("docs/how-to/event-feed.md")
 
@@ -44,7 +45,7 @@ def order(pipeline, order_id, *lines, **fields):
 
 def do(pipeline, *commands):
     for command in commands:
-        assert pipeline.client.execute(command).applied
+        assert execute_again_if_asked(pipeline.client, command).applied
         pipeline.run_until_idle(deliver=False)
 
 

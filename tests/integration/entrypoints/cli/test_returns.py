@@ -62,7 +62,7 @@ def test_a_return_a_reshipment_and_its_refund_are_listed(shop, cli, database):
 
 def test_requests_are_reviewed_and_a_cancelled_return_has_no_label(cli):
     for number, decision in enumerate(("reject", "approve"), 1):
-        cli("returns create o1 --all --requested")
+        cli(f"returns create o1 --all --requested --key {decision}")
         cli(f"returns {decision} o1 {number}")
     cli("returns buy-label o1 2")
     assert "not bought yet" in cli("returns label o1 2 --file label.pdf", code=3).output
