@@ -45,7 +45,7 @@ def place(shop, order_id, **fields):
 
 def place_and_reduce(shop, order_id, **fields):
     place(shop, order_id, **fields)
-    change(shop, c.CancelOrder(order_id, lines={1: 1}))
+    change(shop, c.CancelOrder(order_id, lines={1: 1}, confirm=True))
 
 
 def text(response):
@@ -69,7 +69,7 @@ def test_the_single_form_asks_and_only_the_current_answer_counts(shop, admin, da
     form = admin.review("/warehouse/parcel/1/o1", "/shipped/1/o1")
     assert f"The order has changed. Take out 1 {TIMES} {NAME} (cup)" in text(form)
     review = admin.confirm(form, **dict(choices(form)))
-    change(shop, c.CancelOrder("o1", lines={1: 1}))
+    change(shop, c.CancelOrder("o1", lines={1: 1}, confirm=True))
     form = admin.confirm(review)
     assert "the order has changed again" in text(form)
     assert "contents" not in ParsedPage(form.text).forms[-1][1]
@@ -100,7 +100,7 @@ def test_a_batch_ships_only_the_changed_parcels_that_the_packer_confirms(shop, a
     for order_id in orders:
         place_and_reduce(shop, order_id)
     preview = admin.post("/ship-parcels/preview", MultiDict([("parcel", f"{order_id}/1") for order_id in orders]))
-    change(shop, c.CancelOrder("outdated", lines={1: 1}))
+    change(shop, c.CancelOrder("outdated", lines={1: 1}, confirm=True))
     fields = re.findall('hidden" name="(.*?)" value="(.*?)"', preview.text) + choices(preview)[::2]
     result = text(admin.post("/ship-parcels", MultiDict(fields)))
     assert "ignored parcel 1 It has changed, and nobody confirmed its contents" in result
@@ -123,7 +123,7 @@ def test_a_sku_without_a_name_is_not_shown_as_the_product_whose_sku_it_starts_wi
     shop.receive(sku)
     shop.place_lines("o1", OrderLine(number=1, sku=encode_id(sku), quantity=2, amount=1000))
     drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
-    change(shop, c.CancelOrder("o1", lines={1: 1}))
+    change(shop, c.CancelOrder("o1", lines={1: 1}, confirm=True))
     catch_up(database)
     assert f"Take out 1 {TIMES} {sku}" in text(admin.get("/shipped/1/o1"))
 
