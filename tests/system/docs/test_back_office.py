@@ -390,7 +390,10 @@ def test_an_order_is_corrected_and_refunded(shop):
 
     shop.submit("WEB-2001")
     refund, _settle = ORDERS.shell_blocks_under("Refund a payment")
-    shop.run(refund * 2)
+    shop.run(refund)
+    exit_code, _, _ = shop.shell.call(*refund.split()[1:])
+    assert (exit_code, shop.order("WEB-2001").refunded) == (3, 500)
+    shop.run(f"{refund.strip()} --yes\n")
     assert shop.order("WEB-2001").refunded == 1000
     shop.run(f"{refund.strip()} --key ticket-17\n" * 2)
     assert shop.order("WEB-2001").refunded == 1500
