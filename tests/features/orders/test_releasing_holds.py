@@ -28,7 +28,7 @@ def holds(shop):
 
 def refusal(shop, command):
     with pytest.raises(CommandRefused) as raised:
-        shop.do(command)
+        shop.handler.execute(command, actor="staff")
     return raised.value
 
 

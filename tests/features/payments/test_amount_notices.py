@@ -146,7 +146,7 @@ def test_a_full_payment_sends_no_email_and_drops_an_unsent_notice(shop, inbox):
 def test_a_refund_that_an_earlier_release_stored_sends_no_email(shop, inbox):
     place(shop)
     shop.ship()
-    with patch("orderwright.application.commands.handler.prepare_notice", return_value=()):
+    with patch("orderwright.application.commands.consequences.prepare_notice", return_value=()):
         shop.do(GOODWILL)
     shop.do(c.DismissItem("o1", item="invoice-400", note="not paid"))
     assert len(inbox) == 1

@@ -170,9 +170,9 @@ def test_a_bank_reference_is_reported_on_request_and_exported_and_erased_with_th
     assert bank_columns("--bank-references") == ("2021-01-29", "erased")
 
 
-def test_the_cli_warns_of_a_repeated_payment_but_not_of_a_retry(office):
+def test_the_cli_refuses_a_repeated_payment_but_not_a_retry(office):
     office.submit("o1", **INVOICE)
     collect = "orders collect o1 --how elsewhere --amount 10.00 --bank-reference INV-1"
     results = [office.shell.call(*collect.split(), "--key", key) for key in ("first", "first", "second")]
-    assert [code for code, _, _ in results] == [0, 0, 0]
+    assert [code for code, _, _ in results] == [0, 0, 3]
     assert ["payment 1 has the same amount" in stderr for _, _, stderr in results] == [False, False, True]

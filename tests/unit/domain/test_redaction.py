@@ -45,4 +45,4 @@ def test_the_text_of_an_object_hides_the_redacted_objects_in_it(kind):
 
 def test_the_digest_of_a_confirmation_covers_redacted_fields():
     preview = Preview(summary="move", effect=ADDRESS, apply=print)
-    assert preview.digest == sha256(f"('move', {COMPLETE})".encode()).hexdigest()
+    assert preview.digest == sha256(f"('move', {COMPLETE}, '')".encode()).hexdigest()

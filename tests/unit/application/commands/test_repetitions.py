@@ -98,7 +98,7 @@ MOVES_MONEY_OR_GOODS = [
         c.ReceiveReturn("o1", number=1, restock=True),
         c.SettleReturn("o1", number=1, resolution="refund"),
     ),
-    ("applied", picking, c.CountStock("north", "cup", 19, packed_included=True)),
+    ("applied", picking, c.CountStock("north", "cup", 21, packed_included=True)),
     ("duplicate", picking, c.ReceiveStock("north", "cup", 5, delivery="d1")),
     ("duplicate", picking, c.ReceiveDelivery("d1", [("north", "cup", 5)])),
     ("duplicate", picking, TRANSFER),
@@ -213,7 +213,7 @@ class TestRepetition:
         (picking, [c.PackParcel("o1", lines={1: 3, 2: 1}), c.UnpackParcel("o1")] * 2),
         (delivered, [c.RecordDelivery("o1", parcel=1, outcome=x, correct=True) for x in ("lost", "delivered", "lost")]),
         (picking, [WRITE_OFF, replace(WRITE_OFF, quantity=-3), replace(WRITE_OFF, sku="pot")]),
-        (picking, [c.CountStock("north", "cup", 18, packed_included=True), WRITE_OFF]),
+        (picking, [c.CountStock("north", "cup", 18, packed_included=True, confirm=True), WRITE_OFF]),
         (picking, [StockBatch([WRITE_OFF, WRITE_OFF])]),
     ],
 )
