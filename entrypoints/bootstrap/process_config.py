@@ -10,6 +10,7 @@ from typing import Literal
 from orderwright.application.breakers.model import Limits
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.business_rules import HoldRule, WarehouseRule, check_rule
+from orderwright.application.settings.development import is_development
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.id_encoding import encode_id
@@ -136,7 +137,7 @@ def policy(settings: Settings) -> Policy:
         label_keys_expire=not (carrier and carrier.keeps_label_keys),
         labels_are_duty_paid=duty_paid is True,
         duty_paid_countries=() if isinstance(duty_paid, bool) else duty_paid,
-        labels_omit_cash=settings.carrier_service not in {"", "manual"},
+        labels_omit_cash=_buys_real_labels(settings),
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),
@@ -209,3 +210,10 @@ def warehouse_setups(settings: Settings) -> dict[str, WarehouseSetup]:
 def default_name(process_type: str, *, pid: int | None = None) -> str:
     """Return a readable process name: process_type@host:pid. The default is this process."""
     return f"{process_type}@{socket.gethostname()}:{pid or os.getpid()}"
+
+
+def _buys_real_labels(settings: Settings) -> bool:
+    """In development, the carrier behind `gateway_url` is the simulator, which delivers every order unattended."""
+    if settings.carrier_service:
+        return settings.carrier_service != "manual"
+    return bool(settings.gateway_url) and not is_development(settings)

@@ -43,6 +43,12 @@ def test_the_rule_applies_to_each_carrier_service_that_sells_labels(carrier, omi
     assert policy(load({"carrier_service": carrier}, environment={})[0]).labels_omit_cash == omits
 
 
+@pytest.mark.parametrize(("database", "omits"), [({"database_url": "postgresql:///shop"}, True), ({}, False)])
+def test_the_rule_applies_to_the_carrier_behind_the_gateway_except_in_development(database, omits):
+    settings, *_ = load({"gateway_url": "https://services.example", **database}, environment={})
+    assert policy(settings).labels_omit_cash == omits
+
+
 def test_staff_get_the_parcel_without_a_label_and_report_their_own(shop):
     order(shop)
     assert (state(shop), shop.items()) == (([], 0), [])
