@@ -165,7 +165,7 @@ class Effect(_Summary):
     withdrawn: Money | None = None
     """An amount that will no longer be refunded."""
     owed: Money | None = None
-    """The amount that an operator must refund manually, as after a failed refund or a gift card payment."""
+    """The amount that staff or the storefront must repay, as after a failed refund or a gift card payment."""
     stock: tuple[StockChange, ...] = ()
     other_orders: tuple[str, ...] = ()
     """The IDs of the orders that go through stock allocation again because they gain or lose stock."""
@@ -215,7 +215,7 @@ class Effect(_Summary):
             ("settle ", None if self.total else self.settled, ""),
             ("add ", self.settled if self.total else None, " to what the customer pays outside the gateway"),
             ("withdraw ", None if self.refunded else self.withdrawn, ""),
-            ("approve a manual refund of ", self.owed, ""),
+            ("owe the customer ", self.owed, ""),
             ("charge ", self.surcharge, " to the new payment"),
             ("reverse a payment of ", self.reversed, ""),
             ("keep ", self.kept, ""),

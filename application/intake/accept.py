@@ -249,7 +249,7 @@ class Intake:
         """Build the event. Its content hash covers the submitted lines, so the catalog affects no resubmission."""
         step = self._amount_steps.get(order.currency, 1)
         placed = to_placed(order, now, key, self._policy.letters, step, zone=self._zone)
-        if self._policy.storefront_repays:
+        if self._policy.storefront_repays and not placed.shop:  # the storefront does not know an imported order
             placed = structs.replace(placed, storefront_repays=True)
         recipes, variations = catalog
         if variations and self._actor.startswith("shop:"):  # `LineSkus` has chosen the SKUs of the lines

@@ -169,7 +169,7 @@ def describe(operation: str, result: "CommandResult", *, dry_run: bool, duplicat
     if result.effect.unbilled:
         text += "; decide what happens to the unpaid goods (orderwright attention list)"
     if result.effect.owed:
-        text += "; the amount owed is not paid automatically (orderwright attention list)"
+        text += "; `orderwright attention list` says who repays the amount owed"
     if result.awaited:
         text += f"; waiting for the outcome of {', '.join(result.awaited)}"
     return f"{text}; {result.notice}" if result.notice else text

@@ -102,12 +102,12 @@ def owed_by_choice(view: OrderView) -> int:
 def is_left_to_storefront(view: OrderView) -> bool:
     """Return whether the storefront repays the outside debt, so that staff must not.
 
-    Staff repay cash on delivery, their own store credit, and orders that a shop has changed or connected. They also
+    Staff repay cash on delivery, invoices, their own store credit, and orders that a shop has changed. They also
     repay orders from before a restore, which may have lost a repayment. That has no time limit, because a limit would
     return a debt to the storefront while staff are paying it.
     """
     placed = view.placed
-    if not placed.storefront_repays or placed.cash_on_delivery:
+    if not placed.storefront_repays or placed.cash_on_delivery or any(part.paid_later for part in placed.settled):
         return False
     restored_at = view.process.recovery.restored_at
     if restored_at and was_ordered_before(placed, restored_at):
@@ -157,7 +157,10 @@ def _checks_before_repaying(view: OrderView) -> Iterator[str]:
 def _outside_advice(view: OrderView) -> str:
     """Return how to pay back money that was not paid through the gateway."""
     if is_left_to_storefront(view):
-        return "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check why."
+        return (
+            "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check the "
+            "storefront, and to run `orderwright recover` if the database has failed over."
+        )
     account = outside_account(view)
     by_choice = owed_by_choice(view) >= account.owed_to_customer
     if advice := repayment_advice(view, by_choice=by_choice):

@@ -96,6 +96,8 @@ def record_refused_rates(view: OrderView, key: JobKey, label: outside.LabelBough
 
 def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Give the parcel to the carrier. A new request waits until the authorization can pay for the parcel."""
+    if holds := hold_for_label(view, key.part, context):  # the label may be older than its cause
+        return StepResult(changes=holds)
     parcel = view.fulfillments[key.part]
     deferral = None if parcel.open else defer_until_payable(view, context)  # `open`: this repeats a pending call
     if deferral is not None:

@@ -159,7 +159,7 @@ def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
         (effect.settled, f"is recorded as paid by {command.paid_by}" if command.paid_by else "is paid with the rest"),
         (effect.released, "of the authorization is released"),
         (effect.refunded, f"is refunded {effect.refund_condition}".strip()),
-        (effect.owed, "is owed to the customer, and you must pay it back yourself"),
+        (effect.owed, "is owed to the customer. The order then says who repays it"),
     ):
         if amount:
             yield f"{money(amount.amount, amount.currency)} {text}."

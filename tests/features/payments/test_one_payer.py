@@ -52,6 +52,21 @@ def test_an_order_keeps_the_payer_that_was_set_when_it_was_accepted(shop, settin
     assert payers(shop) == [payer]
 
 
+def test_staff_repay_an_imported_order(shop):
+    line = {"sku": "cup", "quantity": 3, "amount": 3333}
+    settled = [{"by": "Amazon", "amount": TOTAL}]
+    shop.order(line, shipping=490, total=TOTAL, payment=None, settled=settled, shop="Amazon")
+    shop.do(CANCEL_ONE)
+    assert payers(shop) == ["staff"]
+
+
+def test_staff_repay_an_invoice_whose_payment_they_recorded(shop):
+    place_paid_order(shop, by="Invoice", paid_later=True)
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=TOTAL))
+    shop.do(CANCEL_ONE)
+    assert payers(shop) == ["staff"]
+
+
 def test_nobody_pays_while_staff_may_still_lower_the_storefronts_debt(shop):
     place_paid_order(shop)
     shop.do(c.RefundOrder("o1", amount=1111))

@@ -1,6 +1,6 @@
 """Orderwright's labels cannot request cash on delivery, so it buys none for a parcel that must collect it."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 
@@ -10,6 +10,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.payments.cash_on_delivery import amount_to_collect, payment_on_delivery
 from orderwright.entrypoints.bootstrap.process_config import policy
 from tests.kit.shop.bundles import CUP, SHIPPING
@@ -109,4 +110,15 @@ def test_an_older_parcel_keeps_its_warning_and_is_held_before_it_gets_another_la
     assert payment_on_delivery(shop.view("o1"), 1).has_bought_label
     address = c.Address(name="Customer", street="Street 2", city="Oslo", country="NO")
     shop.do(c.ChangeAddress("o1", address=address))
+    assert state(shop) == (["cash-1"], 1)
+
+
+def test_a_parcel_with_an_older_label_is_held_before_the_carrier_gets_it(shop):
+    shop.restart(sender="carrier", labels_omit_cash=False)
+    shop.workers.clear()
+    shop.worker(steps=frozenset(Step) - {Step.HAND_OVER})
+    with suppress(AssertionError):  # the shop does not become idle
+        order(shop)
+    shop.restart(sender="carrier", labels_omit_cash=True)
+    shop.advance(hours=1)
     assert state(shop) == (["cash-1"], 1)

@@ -142,7 +142,7 @@ def test_pages_list_breakers_dead_letters_and_order_items_once(operator):
 def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
     operator.place(settled=GIFT_CARD)
     assert (
-        "reduce the total by EUR 19.99, approve a manual refund of EUR 10.01"
+        "reduce the total by EUR 19.99, owe the customer EUR 10.01"
         in operator.run("orders cancel o1 --line 2:1").stderr
     )
     operator.work()
@@ -151,7 +151,7 @@ def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
     operator.run(f"attention dismiss o1 {first.key} --reason no", code=3)
     assert "settle EUR 10.01" in operator.run(first.command).stderr
     assert operator.items() == []
-    assert "approve a manual refund of EUR 14.99" in operator.run("payments refund o1 --all").stderr
+    assert "owe the customer EUR 14.99" in operator.run("payments refund o1 --all").stderr
     operator.run(first.command, code=3)
     assert [item.amount.amount for item in operator.items()] == [1499]
 
@@ -172,9 +172,7 @@ def test_a_refund_beyond_the_card_payment_owes_the_rest_to_the_gift_card(operato
     operator.place(settled=GIFT_CARD)
     operator.work()
     operator.run("payments refund o1 --amount 45.00", code=3)
-    assert (
-        "refund EUR 19.99, approve a manual refund of EUR 10.01" in operator.run("payments refund o1 --line 2:1").stderr
-    )
+    assert "refund EUR 19.99, owe the customer EUR 10.01" in operator.run("payments refund o1 --line 2:1").stderr
     for _ in range(2):
         operator.run("payments refund o1 --line 1:3 --shipping --key return-1")
     for repeated in ("--line 2:1", "--line 1:1", "--shipping", "--all"):
