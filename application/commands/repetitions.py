@@ -65,7 +65,7 @@ def find_equal_request(command: OrderCommand, context: CommandContext, store: Ev
             linked = {view.order_id: view for view in read_views(store, unread)} if unread else {}
             then = structs.replace(context, linked={**context.linked, **linked}, recipes={}, variations={})
             if command.status(earlier) is Status.APPLIED and command.matches(earlier, then):
-                effect = command.effect(earlier)
+                effect = command.reported_effect(earlier, then)
                 return EqualRequest(row, effect) if str(effect) else None
     return None
 

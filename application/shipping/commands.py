@@ -36,14 +36,14 @@ from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.goods_checks import dismiss_needless_counts
-from orderwright.domain.process.shipping.parcel_notices import shipping_notice
+from orderwright.domain.process.shipping.parcel_notices import cancelled_boxes_notice, shipping_notice
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 from orderwright.domain.stock import StockAdjusted
 from orderwright.domain.stock.counts import is_large_loss
 from orderwright.domain.streams import warehouse_and_sku
-from orderwright.domain.text import Text, product
+from orderwright.domain.text import Text, join, product
 from orderwright.domain.values import by_line, by_sku
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
@@ -209,7 +209,7 @@ class ShipParcel(WarehouseReport):
         if self.correct or not left:
             return ""
         _, latest = max(left)
-        return shipping_notice(after, self.parcel or latest)
+        return join("; ", filter(None, [shipping_notice(after, self.parcel or latest), cancelled_boxes_notice(after)]))
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         if not super().matches(earlier, context):

@@ -6,14 +6,14 @@ from datetime import timedelta
 from functools import partial
 
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.repetitions import with_repetition_doubt
 from orderwright.application.commands.result import CommandResult, Effect, refuse_doubts
 from orderwright.application.commands.stock_changes import needs_orders
-from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
+from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockContext
 from orderwright.application.commands.stock_handler import StockHandler
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_stock import CountHistory, CountStock
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.stock import StockCounted
 from orderwright.domain.stock.counts import is_large_loss
 from orderwright.domain.text import Text
@@ -115,14 +115,14 @@ class CountRun:
         history = CountHistory(counts, context)
         for count, earlier in zip(counts, booked, strict=True):
             if not earlier:
-                yield _assess(count, stock, history, context.stock)
+                yield _assess(count, stock, history, context)
             elif conflict := count.conflict(earlier):
                 yield CountedSku(count, refusal=CommandRefused(Text("it ", conflict)))
             else:
                 yield CountedSku(count, is_repeat=True)
 
 
-def _assess(count: CountStock, handler: StockHandler, history: CountHistory, book: StockBook) -> CountedSku:
+def _assess(count: CountStock, handler: StockHandler, history: CountHistory, context: StockContext) -> CountedSku:
     """Return what one count would change, or why it would be refused."""
     sku = CountedSku(count)
     try:
@@ -131,6 +131,8 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, boo
         sku.recorded = assessment.comparison.recorded
         sku.difference = assessment.comparison.difference
         plan = assessment.plan
+        if not (handler.key or count.at):  # the time that `review` adds would hide a repetition from the handler
+            plan = with_repetition_doubt(count, plan, context)
         sku.doubt = plan.doubt
         if not count.confirm:
             refuse_doubts([plan.doubt], Effect())
@@ -138,7 +140,7 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, boo
         return replace(sku, refusal=refusal.with_traceback(None))
     sku.notice = plan.notice
     sku.has_remark = assessment.has_remark
-    sku.affects_parcels = needs_orders(plan, book)
+    sku.affects_parcels = needs_orders(plan, context.stock)
     sku.is_repeat = not plan.changes
     return sku
 

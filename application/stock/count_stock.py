@@ -65,7 +65,7 @@ class CountStock(StockQuantityCommand):
         return self.at is not None
 
     def conflict(self, earlier: stocks.StockCounted) -> str:
-        if self.repeats(earlier, self.at or earlier.counted_at):
+        if self.repeats(earlier, self.at if self.at and self.is_dated() else earlier.counted_at):
             return ""
         return Text(
             f"was counted with {earlier.quantity} units at ",

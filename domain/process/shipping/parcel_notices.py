@@ -35,9 +35,6 @@ def shipping_notice(view: OrderView, number: int) -> str:
         notices.append(f"parcel {number} changed after it was printed, so it may carry an old label")
     if questioned_units(view, number, *TEXT_CAUSES):
         notices.append(f"a text changed after parcel {number} could have been packed, so it may have the old one")
-    for other, cancelled in view.fulfillments.items():
-        if cancelled.stood_down and is_on_paper(cancelled):
-            notices.append(f"parcel {other} was cancelled after it was printed, so check that its box has not left")
     steps = view.process.custom_steps
     for step in steps.planned:
         is_finished = steps.run(step.name, number).status in {"done", "skipped", "cancelled"}
@@ -46,6 +43,15 @@ def shipping_notice(view: OrderView, number: int) -> str:
     if view.order.holds:
         notices.append("the order is on hold")
     return join("; ", notices)
+
+
+def cancelled_boxes_notice(view: OrderView) -> str:
+    """Name the order's cancelled parcels whose boxes staff could still send, or return an empty string."""
+    return "; ".join(
+        f"parcel {number} was cancelled after it was printed, so check that its box has not left"
+        for number, parcel in view.fulfillments.items()
+        if parcel.stood_down and is_on_paper(parcel)
+    )
 
 
 def packing_notice(view: OrderView, units: Sequence[Units]) -> str:

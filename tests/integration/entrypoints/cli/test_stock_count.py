@@ -38,3 +38,11 @@ def test_an_export_that_omits_the_units_of_open_orders_is_refused(operator, tmp_
     head = operator.shop.store.head()
     assert "--add-reserved" in operator.run(f"stock count north --file {file} --key k --yes", code=3).output
     assert operator.shop.store.head() == head
+
+
+def test_a_repeated_count_does_not_write_off_a_delivery_that_arrived_in_between(operator):
+    operator.run("stock receive north mug 20 --delivery m1")
+    operator.run("stock count north mug 19")
+    operator.run("stock receive north mug 10 --delivery m2")
+    assert "an equal request" in operator.run("stock count north mug 19", code=3).output
+    assert "changes from 29 to 19" in operator.run("stock count north mug 19 --yes").output

@@ -45,6 +45,11 @@ def gift_card(shop):
     picking(shop, settled=(SettledElsewhere(by="gift card", amount=4499),), payment_token="")
 
 
+def shipped_on_invoice(shop):
+    picking(shop, settled=(SettledElsewhere(by="invoice", amount=4499, paid_later=True),), payment_token="")
+    shop.ship()
+
+
 def waiting_refund(shop):
     delivered(shop)
     shop.handler.execute(REFUND, actor="staff")
@@ -67,6 +72,7 @@ def repay(shop):
 # Each row has the result of the second request, the order's state, any earlier commands, and the repeated command.
 MOVES_MONEY_OR_GOODS = [
     (DOUBT, delivered, REFUND),
+    (DOUBT, shipped_on_invoice, REFUND),
     (DOUBT, delivered, c.RefundOrder("o1", lines={1: 1})),
     (DOUBT, picking, c.CancelOrder("o1", lines={1: 1})),
     (DOUBT, picking, c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=1000)], paid_by="Cash")),
