@@ -197,10 +197,15 @@ def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice:
         )
 
 
+def unpriced_components(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the loose components of bundles that were sold without price weights."""
+    unpriced = [bundle for bundle in bundles if bundle.line.amount and lacks_weights(bundle.components)]
+    return loose_components(unpriced, units)
+
+
 def require_priced(bundles: Sequence[BundleLine], units: Sequence[Units], advice: str) -> None:
     """Refuse to refund a loose component at a price that is only an equal share of its bundle's."""
-    unpriced = [bundle for bundle in bundles if bundle.line.amount and lacks_weights(bundle.components)]
-    if loose := loose_components(unpriced, units):
+    if loose := unpriced_components(bundles, units):
         raise CommandRefused(
             f"line {loose[0].line} has no price of its own, because its bundle was sold without price weights; {advice}",
             code="not_refundable",

@@ -13,6 +13,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.stock.counts import Comparison, compare
 from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
@@ -136,11 +137,14 @@ class CountHistory:
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
             changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
             remarks.append(count_notice(count.sku, count.warehouse))
+        on_pick_list = self._units_on_pick_list(count, at)
+        if count.packed_included and -comparison.difference > on_pick_list:
+            on_pick_list = 0  # the picked units were counted, and an unreported shipment cannot explain so large a loss
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
-                on_pick_list=self._units_on_pick_list(count, at),
+                on_pick_list=on_pick_list,
                 expected=sorted(stock.incoming),
                 shipped=0
                 if count.is_dated()
@@ -202,7 +206,8 @@ class CountHistory:
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if parcel.picking and not parcel.has_left():
+            is_held_box = not parcel.stood_down and (parcel.packed or is_on_paper(parcel))
+            if (parcel.picking or is_held_box) and not parcel.has_left():
                 added = 0 if count.packed_included else by_sku(parcel.packed).get(sku, 0)
                 units += max(0, by_sku(parcel.units).get(sku, 0) - added)
         return units

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from orderwright.domain.bundles import unpriced_components
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.accounts import payer
@@ -36,6 +37,10 @@ _ORIGINAL_ARRIVED = "The customer has got the original goods after all."
 _ALL_PAID_BACK = "The customer already got the money for these goods back."
 _DEDUCT = "Deduct the earlier refund, unless it was for something else."
 _CHECK_SHOP = "First check that the shop has not refunded these goods."
+_UNPRICED = (
+    "These components have no price of their own. Close this item and refund an amount on the order, or send a "
+    "replacement."
+)
 _NOT_CAPTURED = "The payment provider has not captured all of these units, so Orderwright cannot refund them."
 _OR_ACCEPT = ", or accept the loss; then dismiss this item."
 _RETURN_OR_PAY = f"Ask the customer to return the goods or to pay for them{_OR_ACCEPT}"
@@ -269,6 +274,8 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
             return f"{_NOT_CAPTURED} First resolve the payment{or_replace}.", (show, resend)
         advice = f"Pay back separately what the customer paid for them and close this item{or_replace}."
         return f"{_NOT_CAPTURED} {advice}", (close, resend)
+    if unpriced_components(paid.placed.bundles, eligibility.units_of(paid, priced_quantities(view, quantities))):
+        return _UNPRICED, (close, resend_in_full if has_earlier_refund else resend)
     if has_earlier_refund:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)
         if is_paid_back:

@@ -7,6 +7,8 @@ from orderwright.application.api.bundles import to_models
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Component
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.attention_item import ActionName
+from orderwright.domain.process.returns.compensation_advice import for_return
 from orderwright.models import BundleComponent
 
 DUO = {"sku": "duo", "quantity": 1, "amount": 12000}
@@ -52,6 +54,15 @@ def test_a_returned_component_is_settled_without_a_refund_and_then_refunded_as_a
     shop.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="none"))
     shop.do(c.RefundOrder("o1", amount=500))
     assert (shop.amounts("refunds"), shop.items()) == ([500], [])
+
+
+def test_the_item_of_a_returned_component_advises_no_refund_that_would_be_refused(shop):
+    shop.order(DUO)
+    shop.ship()
+    shop.do(c.CreateReturn("o1", lines={3: 1}))
+    shop.do(c.ReceiveReturn("o1", number=1, restock=True))
+    _, actions = for_return(shop.view("o1"), 1)
+    assert [action.name for action in actions] == [ActionName.CLOSE_RETURN, ActionName.EXCHANGE_RETURN]
 
 
 def test_a_whole_bundle_is_refunded_at_its_price(shop):

@@ -64,6 +64,18 @@ def test_a_loss_may_be_a_parcel_that_has_left_without_a_report(store, is_packed)
     assert store.stock().on_hand == 7
 
 
+def test_a_loss_may_be_the_packed_box_of_a_held_order(store):
+    store.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
+    store.do(c.HoldOrder("o1"))
+    assert "3 units" in refusal(store, 7, packed_included=True)
+
+
+def test_a_count_that_includes_the_picked_units_books_a_loss_that_exceeds_the_pick_list(store):
+    assert "3 units on the pick list" in refusal(store, 5)
+    count(store, 5, packed_included=True)
+    assert store.stock().on_hand == 5
+
+
 def test_a_gain_without_a_time_may_be_the_shipments_of_the_last_day(store):
     at = now(store)
     store.ship()

@@ -188,6 +188,11 @@ def test_a_known_sku_is_a_product(sku):
     assert products(f"A,1 / A,2 / {sku},3", known=[sku]) == ["A", "A", sku]
 
 
+def test_the_subtotals_of_skus_can_be_nested_in_those_of_warehouses():
+    lines = "N,A,3 / N,A,4 / ,A Total,7 / N Total,,7 / S,A,1 / S,A,1 / ,A Total,2 / S Total,,2 / Grand Total,,9"
+    assert products(lines, WITH_WAREHOUSE) == ["A"] * 4
+
+
 def test_a_new_product_that_is_named_like_a_total_loads_beside_exact_subtotals_if_the_grand_total_includes_it():
     lines = "Paste,12 / Paste Total,30 / Pork Dim Sum,2 / Rinse,6 / Rinse Total,6 / Grand Total,50"
     assert products(lines) == ["Paste", "Paste Total", "Pork Dim Sum", "Rinse"]
