@@ -107,7 +107,7 @@ def test_after_an_address_change_the_example_rule_holds_only_for_a_new_reason(pi
         pipeline.run_until_idle()
         assert client.get_order("A-1").holds == (("BUSINESS_RULE",) if held else ())
         if held:
-            client.execute(ReleaseOrder("A-1"))
+            client.execute(ReleaseOrder("A-1", name="BUSINESS_RULE"))
             pipeline.run_until_idle()
     pipeline.receive_stock("KNIFE/8", 1, warehouse="LEEDS")
     pipeline.run_until_idle()
