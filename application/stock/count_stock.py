@@ -137,14 +137,11 @@ class CountHistory:
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
             changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
             remarks.append(count_notice(count.sku, count.warehouse))
-        on_pick_list = self._units_on_pick_list(count, at)
-        if count.packed_included and -comparison.difference > on_pick_list:
-            on_pick_list = 0  # the picked units were counted, and an unreported shipment cannot explain so large a loss
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
-                on_pick_list=on_pick_list,
+                on_pick_list=self._units_on_pick_list(count, at),
                 expected=sorted(stock.incoming),
                 shipped=0
                 if count.is_dated()

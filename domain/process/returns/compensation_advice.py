@@ -275,7 +275,9 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         advice = f"Pay back separately what the customer paid for them and close this item{or_replace}."
         return f"{_NOT_CAPTURED} {advice}", (close, resend)
     if unpriced_components(paid.placed.bundles, eligibility.units_of(paid, priced_quantities(view, quantities))):
-        return _UNPRICED, (close, resend_in_full if has_earlier_refund else resend)
+        if has_earlier_refund or earlier_refunds.refunded_in_shop(paid):
+            return f"{_UNPRICED} First check that an earlier refund was not for them.", (close, resend_in_full)
+        return _UNPRICED, (close, resend)
     if has_earlier_refund:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)
         if is_paid_back:

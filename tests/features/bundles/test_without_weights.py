@@ -63,6 +63,9 @@ def test_the_item_of_a_returned_component_advises_no_refund_that_would_be_refuse
     shop.do(c.ReceiveReturn("o1", number=1, restock=True))
     _, actions = for_return(shop.view("o1"), 1)
     assert [action.name for action in actions] == [ActionName.CLOSE_RETURN, ActionName.EXCHANGE_RETURN]
+    shop.do(c.RefundOrder("o1", amount=500))
+    advice, _ = for_return(shop.view("o1"), 1)
+    assert "earlier refund" in advice
 
 
 def test_a_whole_bundle_is_refunded_at_its_price(shop):

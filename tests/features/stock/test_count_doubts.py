@@ -70,10 +70,9 @@ def test_a_loss_may_be_the_packed_box_of_a_held_order(store):
     assert "3 units" in refusal(store, 7, packed_included=True)
 
 
-def test_a_count_that_includes_the_picked_units_books_a_loss_that_exceeds_the_pick_list(store):
-    assert "3 units on the pick list" in refusal(store, 5)
-    count(store, 5, packed_included=True)
-    assert store.stock().on_hand == 5
+@pytest.mark.parametrize("packed_included", [None, True])
+def test_the_pick_list_may_explain_a_part_of_a_larger_loss(store, packed_included):
+    assert "3 units on the pick list" in refusal(store, 6, packed_included=packed_included)
 
 
 def test_a_gain_without_a_time_may_be_the_shipments_of_the_last_day(store):
