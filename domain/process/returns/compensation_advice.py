@@ -245,7 +245,7 @@ def for_return(view: OrderView, number: int) -> Advice:
     return advice, actions if close in actions else (*actions, close)
 
 
-def _refund_or_replace(  # noqa: PLR0911 - one case per state
+def _refund_or_replace(  # noqa: C901, PLR0911 - one case per state
     view: OrderView, words: str, quantities: Counter[int], choices: _Choices, *, since: datetime | None
 ) -> Advice:
     """Recommend the choice that cannot pay twice, because only the operator knows what an earlier refund was for.
