@@ -66,6 +66,7 @@ def installed_release(commit, directory):
         shell(settings.replace("orderwright init", f"orderwright init --gateway-url {GATEWAY}"))
         shell(f"""
             sed -i '1i custom_steps = ["shop_steps:notify"]' /etc/orderwright/orderwright.toml
+            sed -i /^reserve_paid_preorders/d /etc/orderwright/orderwright.toml  # as the changelog says
             systemctl enable --now pg_receivewal@{version}-main pg_basebackup@{version}-main.timer
             rm -r {DEPLOY}
             cp -r {ROOT}/deploy {DEPLOY}

@@ -86,7 +86,7 @@ def test_an_export_is_counted_without_its_negative_rows_and_those_that_are_no_st
 def test_a_negative_row_skips_its_whole_sku_and_a_file_needs_a_usable_row(stock):
     stock("count MAIN --key k1", "sku,qty\nA,52\nA,-3\nB,49\n", code=4)
     assert "no rows" in stock("count MAIN --key k2", "sku,qty\nA,-1\n", code=3)
-    assert "no rows" in stock("count MAIN --key k3", "SKU,In stock?,Stock\nA,1,\n", code=3)
+    assert "no rows" in stock("count MAIN --key k3", "sku,qty\nA,\n", code=3)
     assert "need --file" in stock("count MAIN A 1 --location Workshop", code=2)
     assert levels(stock) == {"A": 50, "B": 49, "C": 50}
 

@@ -24,5 +24,6 @@ def round_trips(hosted, *, is_checked):
 def test_only_a_new_connection_pays_for_the_check(hosted_database, has_gate):
     if not has_gate:
         execute(hosted_database.direct_dsn, "DROP FUNCTION awaited_confirmation")
-    unchecked, _ = round_trips(hosted_database, is_checked=False)
-    assert round_trips(hosted_database, is_checked=True) == (unchecked + 1, 5)
+    # The proxy may still count the last message of a connection that has just closed, so take the least of three.
+    unchecked, _ = min(round_trips(hosted_database, is_checked=False) for _ in range(3))
+    assert min(round_trips(hosted_database, is_checked=True) for _ in range(3)) == (unchecked + 1, 5)

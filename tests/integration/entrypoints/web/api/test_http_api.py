@@ -173,7 +173,7 @@ def test_a_payment_with_bank_details_is_recorded_and_corrected(api):
     for day in ("29.01.2021", "2021-01-29T10:00:00Z", "2999-01-29", 20210129):
         assert post("collect-payment", **payment, bank_date=day).status in {409, 422}
     for _ in range(2):
-        recorded = post("collect-payment", **payment, bank_date="2021-01-29")
+        recorded = post("collect-payment", **payment, bank_date="2021-01-29", confirm=True)  # it precedes the order
         assert recorded.json()["effect"]["settled"]["amount"] == 3090
         assert post("keep-excess", amount=10).json()["effect"]["kept"]["amount"] == 10
         assert post("reverse-payment").json()["effect"]["reversed"]["amount"] == 3090
