@@ -159,7 +159,7 @@ def _outside_advice(view: OrderView) -> str:
     if is_left_to_storefront(view):
         return (
             "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check the "
-            "storefront, and to run `orderwright recover` if the database has failed over."
+            "storefront, and to recover the orders if the database has failed over."
         )
     account = outside_account(view)
     by_choice = owed_by_choice(view) >= account.owed_to_customer
