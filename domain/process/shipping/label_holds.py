@@ -23,11 +23,12 @@ _HOLDER = "carrier"
 def hold_for_label(view: OrderView, number: int, context: Context) -> Changes:
     """Return the holds that must precede the parcel's label or pick: those that any parcel has not had yet."""
     policy = context.policy
-    has_duties = has_paid_duties(view.placed)
-    has_cash = view.placed.cash_on_delivery and policy.labels_omit_cash
+    placed = view.placed
+    has_duties = has_paid_duties(placed)
+    has_cash = placed.cash_on_delivery and policy.labels_omit_cash
     if not (has_duties or has_cash):
         return ()
-    is_duty_paid = policy.labels_are_duty_paid or view.placed.country in policy.duty_paid_countries
+    is_duty_paid = policy.labels_are_duty_paid or placed.country in policy.duty_paid_countries
     undecided: dict[str, int] = {}
     for other, parcel in view.unshipped_parcels().items():
         if not parcel.warehouse() or parcel.is_pickup() or parcel.open:
