@@ -40,7 +40,7 @@ def at_rest(model, purchase, view):
     if is_paid_in_full and -excess > _rounding(purchase, view) + _uncharged_shipping(purchase, view):
         yield f"refunded twice: {state}"
     recorded = balance(view)
-    if is_settled and (recorded.paid, recorded.returned) != (paid, returned):
+    if is_settled and (recorded.paid, recorded.returned) != (paid - purchase.unrecorded, returned):
         yield f"balance: {state}, but its balance is {recorded}"
 
 

@@ -176,11 +176,10 @@ class Oracle:
     def check_closed_order(self):
         assert not self._capturable(), "authorization: the order is closed and money is still on hold"
 
-    def check_open_order(self, items, *, closed):
-        """Check an order that has had all the stock and time it needs."""
-        assert closed or {item.kind for item in items} & {"hold", "unpaid", "payment_check"}, (
-            "stuck: the order is open and not listed"
-        )
+    def check_open_order(self, items, *, closed, has_dead_refund):
+        """Check an order that has had all the stock and time it needs. A cancellation waits for a refund in doubt."""
+        causes = {"hold", "unpaid", "payment_check", *(["money_owed"] if has_dead_refund else [])}
+        assert closed or {item.kind for item in items} & causes, "stuck: the order is open and not listed"
         disputed = sum(item["amount"] for item in self._disputes() if item["status"] not in {"lost", "prevented"})
         assert _listed(items, "dispute") == disputed, f"unlisted: open disputes of {disputed}"
 

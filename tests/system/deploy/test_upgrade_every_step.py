@@ -257,7 +257,7 @@ def ship_from_the_store(new):
         new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines} --yes")
 
 
-def finish_the_work(new, orders, open_invoice):
+def finish_the_work(new, orders, open_invoice, cash):
     new.sql(PAYMENTS, "DELETE FROM delays")
     new.server.write(ERP_REPAIRED, "")
     new.run("settings unset paused --reason upgraded")
@@ -269,6 +269,8 @@ def finish_the_work(new, orders, open_invoice):
     new.await_event("OrderClosed", *CANCELLED)
     new.run("stock receive MAIN LID 2 --delivery D-4")
     new.run("orders release HELD")
+    new.await_event("HoldPlaced", cash)  # its label would collect nothing
+    new.run(f"orders release {cash} --name cash-1 --yes")
     for order in ("INVOICE", "TRANSFER"):
         new.run(f"orders collect {order} --how elsewhere --amount 20.00")
     new.await_event("Delivered", open_invoice)
@@ -392,7 +394,7 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(release
         sales = [cash_in_transit, card, cash, paid_invoice, open_invoice, late_sale]
         orders = [*ON_CARD, *UNPAID, *sales]
         shipped = [order for order in orders if order not in CANCELLED]
-        finish_the_work(operator, orders, open_invoice)
+        finish_the_work(operator, orders, open_invoice, cash)
         check_money(operator, sales)
         check_providers(operator)
         check_goods(operator, shop, sales, shipped)

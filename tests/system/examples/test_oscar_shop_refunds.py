@@ -168,7 +168,7 @@ def staff_refund_a_lost_parcel(shop, number):
 
 def both_sides_cancel_a_unit_and_refund(shop, number):
     shop.shipping_event(number, "cancelled", 1)
-    shop.staff(f"orders cancel {number} --line 1:1 --wait")
+    shop.staff(f"orders cancel {number} --line 1:1 --wait --key second-unit")
     await_cancelled(shop, number, 2)
     ship(shop, number, 1)
     shop.payment_event(number, "refund", "1.00")
