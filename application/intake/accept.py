@@ -17,7 +17,7 @@ from datetime import UTC, datetime, tzinfo
 from functools import partial
 from time import monotonic
 
-from msgspec import Struct, structs
+from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.call_batching import CallBatcher
@@ -250,7 +250,7 @@ class Intake:
         step = self._amount_steps.get(order.currency, 1)
         placed = to_placed(order, now, key, self._policy.letters, step, zone=self._zone)
         if self._policy.storefront_repays and not placed.shop:  # the storefront does not know an imported order
-            placed = structs.replace(placed, storefront_repays=True)
+            placed = replace(placed, storefront_repays=True)
         recipes, variations = catalog
         if variations and self._actor.startswith("shop:"):  # `LineSkus` has chosen the SKUs of the lines
             variations = without_skus(variations, {line.sku for line in placed.lines})

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from orderwright.application.commands import repetitions
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, as_units, with_skus
 from orderwright.application.commands.result import Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, one_of
@@ -251,7 +252,7 @@ class ReleaseOrder(OrderCommand):
             return [f"parcel {number} would ship with a label that does not collect its cash on delivery"]
         is_deliberate = self.name or self.reason or context.request_id or hold.by == context.actor
         own_releases = [event.at for event in context.recorded(orders.HoldReleased) if event.by == context.actor]
-        if not is_deliberate and own_releases and context.now - own_releases[-1] < timedelta(days=1):
+        if not is_deliberate and own_releases and context.now - own_releases[-1] < repetitions.WINDOW:
             return [Text("you have already released a hold of this order, and this would end ", hold_names([hold]))]
         return []
 
