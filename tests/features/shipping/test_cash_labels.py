@@ -1,6 +1,6 @@
 """Orderwright's labels cannot request cash on delivery, so it buys none for a parcel that must collect it."""
 
-from contextlib import closing, suppress
+from contextlib import closing
 
 import pytest
 
@@ -117,8 +117,9 @@ def test_a_parcel_with_an_older_label_is_held_before_the_carrier_gets_it(shop):
     shop.restart(sender="carrier", labels_omit_cash=False)
     shop.workers.clear()
     shop.worker(steps=frozenset(Step) - {Step.HAND_OVER})
-    with suppress(AssertionError):  # the shop does not become idle
+    with pytest.raises(AssertionError):  # the handover stays due, so the shop does not become idle
         order(shop)
+    assert (state(shop), shop.view("o1").handed_over()) == (([], 1), set())
     shop.restart(sender="carrier", labels_omit_cash=True)
     shop.advance(hours=1)
     assert state(shop) == (["cash-1"], 1)
