@@ -16,7 +16,7 @@ from tests.kit.program import Program, order_line
 from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
-from tests.system.e2e.raw_clients import amqp_client, amqp_connection, sql_client
+from tests.system.e2e.raw_clients import INTAKE, amqp_client, amqp_connection, sql_client
 from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_8_0, checkout_release
 
 pytestmark = [pytest.mark.process, pytest.mark.rabbitmq, pytest.mark.xdist_group("rabbitmq")]
@@ -26,7 +26,7 @@ REFUSED = "another database"
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory):
+def shared_node(tmp_path_factory):
     """A node with the documented users and permissions."""
     with memory_directory(tmp_path_factory.mktemp("rabbitmq")) as folder:
         node = RabbitNode(folder, required_script())
@@ -37,6 +37,16 @@ def node(tmp_path_factory):
         control(node, "import_definitions", str(folder / "definitions.json"))
         yield node
         node.stop()
+
+
+@pytest.fixture
+def node(shared_node):
+    """The node without orders. An earlier test can kill its intake between an order's commit and its acknowledgment."""
+    with amqp_connection(shared_node.url) as connection:
+        channel = connection.channel()
+        await_that(lambda: channel.queue_declare(INTAKE, passive=True).consumer_count == 0)
+        channel.queue_purge(INTAKE)
+    return shared_node
 
 
 @pytest.fixture
