@@ -137,15 +137,17 @@ class CountHistory:
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
             changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
             remarks.append(count_notice(count.sku, count.warehouse))
+        shipped = 0
+        if not count.is_dated():
+            shipped = sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE))
+            shipped -= abs(comparison.since["shipped"])  # these left during the review, and the comparison has them
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
                 on_pick_list=self._units_on_pick_list(count, at),
                 expected=sorted(stock.incoming),
-                shipped=0
-                if count.is_dated()
-                else sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE)),
+                shipped=shipped,
             ),
             based_on={stream: context.stock.version(stream)},
             counted_parcels={
