@@ -120,7 +120,7 @@ def count(context: RequestContext) -> ViewResult:
     at = _count_time(context)
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
     kind = CountStock if form.get("at", "").strip() else _UndatedCount
-    create = partial(kind, at=at, packed_included=included, confirm="confirm" in form)
+    create = partial(kind, at=at, packed_included=included)
     time = formatting.time(context.runtime.settings.zone, at)
     has_picked = bool(form.get("picked", "").strip())
     if stock_lines.has_lines(context):
@@ -129,7 +129,7 @@ def count(context: RequestContext) -> ViewResult:
         action = f"Record a count of {{units}} at {_lines_warehouse(context)}"
         lines = stock_lines.StockLines(context, create, f"Counted on {time}", action, is_count=True)
         return lines.confirm("Stock counted.")
-    command = create(*stock_item(context, minimum=0), confirm=False)  # the review page shows the doubt and asks
+    command = create(*stock_item(context, minimum=0))
     details = []
     if has_picked:
         if included:

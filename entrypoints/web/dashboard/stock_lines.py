@@ -1,13 +1,14 @@
 """Receive, count or transfer many SKUs from pasted or uploaded lines, after one preview.
 
-The preview's form holds the lines and a hash of their changes, so the server stores nothing between the requests. A
-delivery or transfer is one transaction. A count can take several, so an interrupted one lists what was recorded.
+The preview's form holds the lines and a hash of their changes and doubts, so the server stores nothing between the
+requests, and the operator confirms only the doubts that the page showed. A delivery or transfer is one transaction. A
+count can take several, so an interrupted one lists what was recorded.
 """
 
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import partial
 from hashlib import sha256
@@ -15,7 +16,7 @@ from typing import cast
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.result import SUMMARY_LINES, ConfirmationRequired, EffectChanged
+from orderwright.application.commands.result import SUMMARY_LINES, EffectChanged
 from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
 from orderwright.application.files.xlsx_reader import table_lines
@@ -45,7 +46,7 @@ MAX_LINES = BATCH_SIZE
 MAX_BYTES = 200_000  # the preview's form must fit into a request even if every byte is percent-encoded
 LIMIT = f"{MAX_LINES:,} lines and {MAX_BYTES // 1000} kB"
 _STATUS = {"changed": 409, "interrupted": 503}
-_FORM_FIELDS = {"encoding", "warehouse", "destination", "delivery", "part", "date", "confirm", "packed_included"}
+_FORM_FIELDS = {"encoding", "warehouse", "destination", "delivery", "part", "date", "packed_included"}
 
 
 class State(StrEnum):
@@ -70,6 +71,7 @@ class Line:
     change: int = 0
     unknown: str = ""
     note: str = ""
+    doubt: str = ""
     losing_orders: Sequence[str] = ()
 
 
@@ -101,6 +103,8 @@ class StockLines:
     warnings: list[str] = field(default_factory=list)
     similar_ids: Sequence[str] = ()
     rows_without_sku: int = 0
+    doubt: str = ""
+    """The doubt about the lines as a whole."""
 
     def confirm(self, success: str) -> ViewResult:
         """Book the lines if their changes are the confirmed ones. Otherwise show the preview."""
@@ -121,7 +125,8 @@ class StockLines:
         digest = self._digest(pending)
         if confirmed and self._in(State.REPEAT) and not pending:
             return self._redirect("These lines were already booked, and were not booked again.")
-        if not pending or confirmed not in {None, digest}:
+        needs_review = confirmed is not None or self._doubts(pending)
+        if not pending or (needs_review and confirmed != digest):
             return self._page("changed" if confirmed else "preview")
         try:
             save_names(self.context.runtime.queries.products.catalog, self.names)
@@ -230,18 +235,16 @@ class StockLines:
                 for line, sku in zip(lines, run.skus, strict=True):
                     _update(line, sku)
 
-        run.review(counts, lambda *_: None)
+        run.review([replace(count, confirm=True) for count in counts], lambda *_: None)
         if not form.get("at", "").strip():
             run.skip_recent_repeats()
         if any(sku.is_repeat for sku in run.skus):
             self.warnings.append("if you have counted the booked SKUs again, enter the time of the new count")
-        if any(isinstance(sku.refusal, ConfirmationRequired) for sku in run.skus):
-            self.warnings.append("to apply the doubtful lines too, choose Edit and tick that you have checked them")
         for sku in run.skus:
             if sku.refusal and sku.refusal.field == "packed_included":
                 raise sku.refusal
-        if run.doubt() and "confirm" not in form:
-            raise ConfirmationRequired(f"{run.doubt()}; check them, then confirm them", field="confirm")
+            sku.command = replace(sku.command, confirm=bool(sku.doubt))  # a line that becomes doubtful later is skipped
+        self.doubt = run.doubt()
         record(dry_run=True)
         return partial(record, dry_run=False)
 
@@ -252,12 +255,16 @@ class StockLines:
         units = format_count(sum(line.units for line in lines), "unit")
         return self.action.replace("{units}", f"{units} of {format_count(len(lines), 'SKU')}")
 
+    def _doubts(self, lines: Sequence[Line]) -> list[str]:
+        doubts = [self.doubt, *(line.doubt for line in lines)]
+        return [str(doubt) for doubt in doubts if doubt]
+
     def _digest(self, lines: Sequence[Line]) -> str:
         """Leave out the stock on hand, so that a parcel that ships during the review does not require another one."""
         changes = [
             (line.sku, line.units, line.change, line.losing_orders) for line in lines if line.state is not State.SKIPPED
         ]
-        return sha256(ascii((self.subject, self.action, changes)).encode()).hexdigest()
+        return sha256(ascii((self.subject, self.action, changes, self._doubts(lines))).encode()).hexdigest()
 
     def _redirect(self, message: str) -> Redirect:
         skipped = [line.sku for line in self._in(State.SKIPPED)]
@@ -282,7 +289,11 @@ class StockLines:
             "subject": self.subject,
             "summary": self._summary(pending) if pending else "",
             "is_count": self.is_count,
-            "lines": sorted(self.lines, key=lambda line: (list(State).index(line.state), not line.change)),
+            "lines": sorted(
+                self.lines, key=lambda line: (list(State).index(line.state), not line.doubt, not line.change)
+            ),
+            "doubt": self.doubt,
+            "doubtful_lines": sum(bool(line.doubt) for line in pending),
             "changes": [line.change for line in pending],
             "totals": {state.value: len(self._in(state)) for state in State},
             "names": {} if is_interrupted else self.context.runtime.queries.products.names(skus) | self.names,
@@ -312,7 +323,8 @@ def _update(line: Line, count: CountedSku) -> None:
     if not count.is_repeat:
         line.change = count.difference
         line.losing_orders = count.losing_orders
-        line.note = "; ".join(filter(None, ["" if is_plain else count.notice, count.doubt]))
+        line.note = "" if is_plain else count.notice
+        line.doubt = count.doubt
     if count.refusal:
         line.state = State.SKIPPED
         line.note = reason_text(count.refusal)

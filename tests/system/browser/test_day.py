@@ -128,8 +128,8 @@ def count_two_products(staff, shop, file, on_hand):
     staff.see("Units counted")
     staff.browser.find_element(By.NAME, "file").send_keys(str(file))
     staff.check("No, or I counted them too")
-    staff.check("I have checked the lines of the file or list: apply the doubtful ones too")  # it is being picked
     staff.click_button("Review")
+    staff.see("This may be a mistake", "on the pick list")
     staff.see(f"{on_hand} → {found}", "T-shirt, red, S", f"stays at {on_hand}", "Units added: 0. Units written off: 1.")
     staff.confirm(f"Record a count of {found + on_hand} units of 2 SKUs at MAIN")
     await_that(shop.is_idle)

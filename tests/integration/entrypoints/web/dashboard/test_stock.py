@@ -59,7 +59,7 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff, d
     assert "a later count" in text(count(staff, quantity="47", at=hour_ago))
     shop.receive("pot", 5)
     catch_up(database)
-    staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago, confirm="on"))
+    staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago))
     assert shop.stock("pot").on_hand == 7
 
 
@@ -67,7 +67,7 @@ def test_a_large_loss_needs_confirmation_and_names_the_orders_that_lose_units(sh
     shop.receive("pot")
     shop.place("o1")
     drive(shop, lambda: shop.stock().allocated, shop.worker(steps=ALLOCATION), wake_ready_jobs=True)
-    review = count(staff, quantity="0", packed_included="yes", confirm="on")  # the checkbox applies only to lines
+    review = count(staff, quantity="0", packed_included="yes")
     assert "This may be a mistake: " in text(review)
     assert "from 50 to 0 is unusually large" in text(review)
     assert ("These orders lose unitso1" in text(review), shop.stock().on_hand) == (True, 50)
@@ -84,7 +84,7 @@ def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
     undecided = count(staff, quantity="47")
     assert "3 x cup were in packed parcels; say whether" in text(undecided)
     assert "stays at 50 (3 more in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
-    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes", confirm="on"))
+    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
 
 
 def test_a_count_names_the_units_that_staff_may_have_picked_without_scanning(shop, staff, database):
@@ -100,7 +100,7 @@ def test_a_count_names_the_units_that_staff_may_have_picked_without_scanning(sho
     assert "this applies to one SKU" in text(staff.confirm(question, picked="3", **many))
     assert "3 units on the pick list" in text(staff.confirm(question, **many))
 
-    review = staff.confirm(question, quantity="46", picked="3", confirm="on")
+    review = staff.confirm(question, quantity="46", picked="3")
     assert "You counted 46, and 3 more were picked or packed for orders." in text(review)
     staff.follow(staff.confirm(review))
     assert (shop.stock().on_hand, shop.stock().available()) == (49, 46)

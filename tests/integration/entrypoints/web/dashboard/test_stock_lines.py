@@ -8,6 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.shipping.packing import PackParcel
+from orderwright.application.stock.count_batches import CountRun
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.variations import Variation
@@ -153,8 +154,7 @@ def test_a_transfer_moves_all_its_lines_or_none(shop, staff):
 def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploaded_again(shop, staff):
     place_order(shop)
     file = b"sku,counted\ncup,48\npot,11\n"
-    assert "3 units on the pick list" in text(review(staff, "count", file, packed_included="yes"))
-    preview = review(staff, "count", file, packed_included="yes", confirm="on")
+    preview = review(staff, "count", file, packed_included="yes")
     assert all(part in text(preview) for part in ("3 units on the pick list", "48 50 → 48"))
     ship_order(shop)
     corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 48\npot 11")
@@ -171,25 +171,51 @@ def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploa
     assert on_hand(shop) == (48, 11)
 
 
-def test_a_count_without_a_time_skips_a_gain_that_a_recent_shipment_could_explain(shop, staff):
+def test_a_count_without_a_time_asks_about_a_gain_that_a_recent_shipment_could_explain(shop, staff):
     place_order(shop)
     ship_order(shop)
     preview = review(staff, "count", "cup 50\npot 8", packed_included="yes")
     assert "3 units shipped in the last day" in text(preview)
-    assert "Skipped: cup" in staff.follow(staff.confirm(preview))
-    assert on_hand(shop) == (47, 8)
+    assert "This may be a mistake" in text(preview)
+    assert on_hand(shop) == (47, 9)
+    staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (50, 8)
+
+
+def test_a_doubt_that_arises_during_the_review_of_a_count_is_shown_before_anything_is_booked(shop, staff):
+    preview = review(staff, "count", "cup 55\npot 9", packed_included="yes")
+    assert "This may be a mistake" not in text(preview)
+    shop.handler.execute(c.ExpectStock("north", "cup", 5, delivery="PO", date=datetime.now(UTC).date()), actor="test")
+    changed = staff.confirm(preview)
+    assert (changed.status_code, on_hand(shop)) == (409, (50, 10))
+    assert "the expected delivery PO" in text(changed)
+    staff.follow(staff.confirm(changed))
+    assert on_hand(shop) == (55, 9)
+
+
+def test_a_doubt_that_arises_while_a_count_is_booked_skips_its_line(shop, staff, monkeypatch):
+    preview = review(staff, "count", "cup 55\npot 9", packed_included="yes")
+    record = CountRun.record
+
+    def expect_cups_first(run, on_progress, *, dry_run):
+        if not dry_run:
+            delivery = c.ExpectStock("north", "cup", 5, delivery="PO", date=datetime.now(UTC).date())
+            shop.handler.execute(delivery, actor="test")
+        record(run, on_progress, dry_run=dry_run)
+
+    monkeypatch.setattr(CountRun, "record", expect_cups_first)
+    assert "the expected delivery PO" in text(staff.confirm(preview))
+    assert on_hand(shop) == (50, 9)
 
 
 def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders_that_lose_units(shop, staff):
     place_order(shop)
     shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
     assert "say whether the count includes them" in text(review(staff, "count", "cup 0\npot 9"))
-    assert "write off 51 of the 60 recorded units" in text(
-        review(staff, "count", "cup 0\npot 9", packed_included="yes")
-    )
     large = text(review(staff, "count", "cup 5000\npot -1", packed_included="yes"))
-    assert all(reason in large for reason in ("Nothing to book", "unusually large", "is negative"))
-    preview = review(staff, "count", "cup 0\npot 9", packed_included="yes", confirm="on")
+    assert all(reason in large for reason in ("This may be a mistake", "unusually large", "is negative"))
+    preview = review(staff, "count", "cup 0\npot 9", packed_included="yes")
+    assert "write off 51 of the 60 recorded units" in text(preview)
     assert "These orders lose units: o1" in text(preview)
     staff.follow(staff.confirm(preview))
     assert on_hand(shop) == (0, 9)
@@ -198,7 +224,7 @@ def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_an_interrupted_count_lists_what_was_booked_and_can_be_completed(shop, staff, monkeypatch, is_stored):
     place_order(shop)
-    preview = review(staff, "count", "cup 51\npot 0", packed_included="yes", confirm="on")
+    preview = review(staff, "count", "cup 51\npot 0", packed_included="yes")
     execute = CommandHandler.execute
 
     def fail_on_pots(handler, command, **options):
