@@ -5,6 +5,7 @@ be the result of a Shopify bulk operation.
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,13 @@ import orjson
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, as_utf8
 from orderwright.application.imports import shopify_graphql
-from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
+from orderwright.application.imports.order_conversion import (
+    ExportedOrder,
+    ImportOptions,
+    ShopOrder,
+    SkipReason,
+    convert,
+)
 from orderwright.application.imports.order_file import MAX_ORDER_BYTES, OrderFile, RecordGroups
 from orderwright.application.imports.value_parsers import JsonObject, parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
@@ -44,16 +51,30 @@ class JsonFile(OrderFile):
             batches = read_documents(chunks, limit=MAX_ORDER_BYTES, key=b"\0")  # no key marks only top-level objects
             groups.load(record for batch in batches for document in batch for record in _keyed(document))
         first = next(iter(groups), None)
-        if first and first.raw and shopify_graphql.is_graphql(order := _latest(first.raw)):
+        if first and first.raw and shopify_graphql.is_graphql(order := self._latest(first.raw)):
             shopify_graphql.require_fields(JsonObject(order))  # all orders come from the same query
 
     def convert(self, record: bytes) -> ShopOrder:
-        return convert(self._reader(JsonObject(_latest(record))), self._options)
+        return convert(self._reader(JsonObject(self._latest(record))), self._options)
 
     def format_reject(self, record: bytes | None, rejection: RejectedLine) -> bytes:
         if record is None:
             return rejection.to_json()
-        return orjson.dumps(_latest(record) | {"rejection_reason": rejection.reason}, option=orjson.OPT_APPEND_NEWLINE)
+        order = self._latest(record) | {"rejection_reason": rejection.reason}
+        return orjson.dumps(order, option=orjson.OPT_APPEND_NEWLINE)
+
+    def _latest(self, record: bytes) -> dict[str, Any]:
+        """Return the latest version. If the times do not decide, prefer a cancelled, refunded or fulfilled one."""
+        versions = shopify_graphql.join_bulk_rows(orjson.loads(record))[::-1]
+        if len(versions) == 1:
+            return versions[0]
+        latest = max(versions, key=_updated_at)
+        for version in versions:
+            if _updated_at(version) in {0, _updated_at(latest)}:
+                with suppress(CommandRefused):  # an unreadable version has no status
+                    if self._reader(JsonObject(version)).skip_reasons() - {SkipReason.UNPAID, SkipReason.OTHER_STATUS}:
+                        return version
+        return latest
 
 
 def unwrap_orders(document: object) -> list[object]:
@@ -102,9 +123,7 @@ def _key(order: dict[str, Any], position: object) -> str:
     )
 
 
-def _latest(record: bytes) -> dict[str, Any]:
-    def updated_at(order: dict[str, Any]) -> float:
-        at = parse_date(str(order.get("updated_at") or order.get("updatedAt") or order.get("date_modified_gmt")), UTC)
-        return at.timestamp() if at else 0
-
-    return max(shopify_graphql.join_bulk_rows(orjson.loads(record))[::-1], key=updated_at)
+def _updated_at(order: dict[str, Any]) -> float:
+    """Return the time of a version, or 0 if it has none."""
+    at = parse_date(str(order.get("updated_at") or order.get("updatedAt") or order.get("date_modified_gmt")), UTC)
+    return at.timestamp() if at else 0
