@@ -21,17 +21,13 @@ def with_consequences(
     for order in (view, *context.linked.values()):
         changes += update_reservations(order, after(order, changes), context)
         changes += prepare_notice(order, changes, context)
-        changes += _request_recovery(order, changes, context, latest_restore)
+        if changes and order.order.placed and order.placed.storefront_repays:
+            changes += request_recovery(after(order, changes), context, latest_restore)
     return changes
 
 
-def _request_recovery(
-    view: OrderView, changes: Changes, context: CommandContext, latest_restore: LatestRestore
-) -> Changes:
+def request_recovery(view: OrderView, context: CommandContext, latest_restore: LatestRestore) -> Changes:
     """Keep the storefront from paying a debt that may repeat one whose repayment a restore has lost."""
-    if not (changes and view.order.placed and view.placed.storefront_repays):
-        return ()
-    view = after(view, changes)
     if view.process.recovery.requested_at or not has_storefront_debt(view):
         return ()
     is_at_risk = may_have_lost_repayments(view, latest_restore())

@@ -157,10 +157,7 @@ def _checks_before_repaying(view: OrderView) -> Iterator[str]:
 def _outside_advice(view: OrderView) -> str:
     """Return how to pay back money that was not paid through the gateway."""
     if is_left_to_storefront(view):
-        return (
-            "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check the "
-            "storefront, and to recover the orders if the database has failed over."
-        )
+        return "Do not pay it yourself: your storefront repays it. If this lasts, ask an administrator to check the storefront."
     account = outside_account(view)
     by_choice = owed_by_choice(view) >= account.owed_to_customer
     if advice := repayment_advice(view, by_choice=by_choice):
