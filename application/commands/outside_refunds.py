@@ -15,7 +15,7 @@ from typing import Any
 
 from orderwright.application.commands.result import Effect
 from orderwright.domain.process import OrderView, OutsideRefundApproved, OutsideRefundWithdrawn
-from orderwright.domain.process.accounts.balance import balance, beyond_gateway, gateway_account
+from orderwright.domain.process.accounts.balance import beyond_gateway, gateway_account, outside_account
 from orderwright.domain.process.core.context import after
 from orderwright.domain.process.payments.earlier_refunds import undeducted_refunds
 from orderwright.domain.process.payments.money_owed import is_left_to_connector
@@ -57,6 +57,6 @@ def _left_to_pay(paid: OrderView, events: _Events, effect: Effect) -> Money | No
     """Return the awaited amount, if the command approves or withdraws a refund of money that has not arrived."""
     if not any(isinstance(event, OutsideRefundApproved | OutsideRefundWithdrawn) for _, event in events):
         return None
-    awaited = balance(after(paid, tuple((stream, (event,)) for stream, event in events))).awaited
+    awaited = outside_account(after(paid, tuple((stream, (event,)) for stream, event in events))).awaited
     waits_for_cash = awaited and not (effect.owed or effect.refunded or effect.withdrawn)
-    return paid.money(awaited) if waits_for_cash or awaited != balance(paid).awaited else None
+    return paid.money(awaited) if waits_for_cash or awaited != outside_account(paid).awaited else None

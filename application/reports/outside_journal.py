@@ -14,7 +14,7 @@ Money that the journal cannot assign to a part is `UNSPECIFIED`. For example, wi
     Staff record that they have repaid them   unspecified  returned 10.00, because either means could have got it
 
 The entries add up to the order's balance, with one exception. The balance counts the cash of a reshipped parcel on the
-original order at once. The journal lists it on the replacement, when that collects it. It stays on the
+original order. The journal lists it on the replacement, when that collects it. It stays on the
 original order if a connected shop reported that order's payments when staff reshipped, whatever the shop does later.
 If the shop shows the payment before the replacement collects it, the original order lists it at once. The replacement's
 receipt then reverses that entry, so the money counts once and keeps its period.

@@ -171,7 +171,8 @@ def _check_recorded_payment(draft: Draft, order: OrderSnapshot) -> bool:
     account = outside_account(draft.view)
     # The account counts reshipped cash as received, although the replacement may never collect it.
     replacements = draft.context.linked.values()
-    is_uncollected = payer.outside_payments(draft.view).reshipped > sum(map(parcel_cash.collected, replacements))
+    unreported = [replacement for replacement in replacements if not replacement.reports_cash()]
+    is_uncollected = payer.outside_payments(draft.view).reshipped > sum(map(parcel_cash.collected, unreported))
     if is_uncollected or any(payer.outside_payments(replacement).on_delivery for replacement in replacements):
         draft.conflict(
             "the shop shows a payment, but a replacement has not collected its cash on delivery yet; unless that "

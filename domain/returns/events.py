@@ -226,9 +226,10 @@ class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     `order_id` and `number` identify the return. `paid_order_id` is the original order, which the customer paid for.
     `parcel_details` holds the label data of the earlier parcels, so that staff need not enter it again.
     `to_collect` is the cash on delivery that it collects in their place, in minor units, if that amount is known.
+    `reports_cash` means that the original order records the progress of that cash. Releases up to 0.11.0 did not.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     order_id: str
     number: int
@@ -236,6 +237,7 @@ class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     at: datetime
     parcel_details: tuple[ParcelDetails, ...] = ()
     to_collect: int = 0
+    reports_cash: bool = False
 
     def _summary(self) -> str:
         return f"replacement for return {self.number} of order {decode_id(self.order_id)}"

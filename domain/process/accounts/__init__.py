@@ -20,7 +20,7 @@ will collect. `price` also leaves out the cash in transit, and is compared with 
 card payment is `transferred` from the gateway. The transfer adds to both totals, so only the refund is owed.
 
 1. Money is `received` or `returned` only when a payer or staff say so. The one exception is the cash of a reshipped
-   parcel, which counts as received here because the replacement order awaits it.
+   parcel, which counts as received here because the replacement collects it. `Balance` shows it as awaited until then.
 2. `owed_to_customer` is what the customer pays beyond the price, but never more than the shop has. Cash in transit counts
    as paid, because its parcel collects it in full. So does `unmatched_returned`, because it may be goodwill and must not
    cancel a debt for goods. The shop does not have reshipped cash, or transferred money that the provider has returned too.

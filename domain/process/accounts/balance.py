@@ -9,7 +9,7 @@
 | Staff keep an excess | | `net_received` - |
 | A cash on delivery parcel arrives | | `received` + its cash |
 | Such a parcel is lost or refused | | `price` - its cash, less earlier refunds of its goods |
-| Staff reship such a parcel | | `price` + and `received` + its cash, which the replacement order awaits |
+| Staff reship such a parcel | | `price` + and `received` + its cash, which `Balance` awaits until it is collected |
 | A claim refunds such a parcel | As a refund of its value less the unpaid cash | The same |
 | An edit adds goods | `value` +, if a card pays | Otherwise `price` +; `received` +, unless paid later |
 | Goods are cancelled or removed | `value` -, down to 0 | `price` - the rest |
@@ -254,6 +254,11 @@ def balance(view: OrderView) -> Balance:
     placed = view.placed
     gateway = gateway_account(view)
     outside = outside_account(view)
+    if view.reports_cash():  # the order that was paid for awaits this cash
+        outside = replace(outside, awaited=0)
+    elif view.process.uncollected_by_replacements:
+        reshipped = payer.awaited_from_replacements(view)
+        outside = replace(outside, received=outside.received - reshipped, awaited=outside.awaited + reshipped)
     value = values.value_not_cancelled(view).amount
     automatic = automatic_refund(view, gateway, value)
     overpaid, failed_at_provider = _owed_by_staff(view, gateway, value)

@@ -7,9 +7,10 @@
 | A carrier, for `cash_on_delivery` | When the parcel arrives, or staff record it |
 | A connected shop | When the shop says so. If its order `is_paid_later`, the two rows above apply instead |
 
-The cash of a reshipped parcel is awaited on the replacement order. The original order counts it as received, until
-`ReplacementUnpaid` says otherwise, but owes none of it while it is `reshipped_cash`. A worker records a delivery only on
-the replacement, so staff confirm it if a refund depends on that cash.
+A replacement order collects the cash of a reshipped parcel. The original order's account counts it as received, until
+`ReplacementUnpaid` says otherwise, but owes none of it while it is `reshipped_cash`. Its `Balance` shows that cash as
+awaited until `ReplacementCashChanged` records the collection. A replacement from a release up to 0.11.0 records no such
+event, so its cash reads as paid, and staff confirm the delivery if a refund depends on it.
 
 `parcel_cash.py` and `cash_on_delivery.py` calculate what the carrier collects, and `shop_advice.py` tells staff what to
 do in a shop. Amounts are in minor units.
@@ -361,21 +362,34 @@ def unpaid_cash(view: OrderView) -> dict[int, int]:
 def reshipped_cash(view: OrderView) -> dict[str, int]:
     """Return each parcel's cash that replacements may still have to collect, by the key of the item that asks about it.
 
-    This order does not see their deliveries. It relies on the answer, or on a refund of goods that they delivered.
-    A replacement whose goods are all refunded collects nothing more.
+    For a replacement that does not report its cash, this order relies on the answer, or on a refund of goods that it
+    delivered. A replacement whose goods are all refunded collects nothing more.
     """
     if view.returns.link or view.process.shop.reports_payment() or not view.placed.cash_on_delivery:
         return {}
     arrived = {credit.order_id for credit in view.returns.credits if not parcel_cash.claimed_cash(view, credit)}
     amounts = {}
+    reported = _left_to_collect(view)
     for number in view.fulfillments:
         settlements = [item.settlement for item in parcel_cash.claims(view, number) if item.settlement]
         replacements = {settled.replacement_id for settled in settlements if settled.replacement_id}
         key = f"reshipped-{number}-{len(replacements)}"
         refunded = {settled.replacement_id for settled in settlements if _is_refunded_whole(view, settled)}
-        if replacements - arrived - refunded and is_unpaid_parcel(view, number) and key not in view.process.dismissed:
-            amounts[key] = parcel_cash.shares(view).get(number, 0) - unpaid_cash(view).get(number, 0)
+        if not (replacements and is_unpaid_parcel(view, number)):
+            continue
+        cash = parcel_cash.shares(view).get(number, 0) - unpaid_cash(view).get(number, 0)
+        if replacements <= view.process.uncollected_by_replacements.keys():
+            amounts[key] = min(cash, reported)
+            reported -= amounts[key]
+        elif replacements - arrived - refunded and key not in view.process.dismissed:
+            amounts[key] = cash
     return {key: amount for key, amount in amounts.items() if amount}
+
+
+def awaited_from_replacements(view: OrderView) -> int:
+    """Return the part of `reshipped_cash` that the replacements report as not collected yet."""
+    reported = _left_to_collect(view)
+    return min(reported, sum(reshipped_cash(view).values())) if reported else 0
 
 
 def unclaimed_cash(view: OrderView) -> int:
@@ -425,6 +439,12 @@ def _cash(view: OrderView) -> tuple[int, int]:
     surplus = [cash for n, cash in parcel_cash.surplus_shares(view).items() if parcel_cash.has_arrived(view, n)]
     charged = sum(shares.values()) + sum(surplus)
     return charged - awaited - sum(unpaid_cash(view).values()), awaited
+
+
+def _left_to_collect(view: OrderView) -> int:
+    uncollected = view.process.uncollected_by_replacements
+    unpaid = view.process.unpaid_replacements
+    return sum(max(0, cash - unpaid.get(order_id, 0)) for order_id, cash in uncollected.items()) if uncollected else 0
 
 
 def _is_refunded_whole(view: OrderView, reshipment: ReturnSettled) -> bool:

@@ -443,6 +443,20 @@ class ReplacementUnpaid(TimelineEvent, frozen=True, kw_only=True):
         return Text(self.amount, " of cash on delivery not collected by a replacement")
 
 
+class ReplacementCashChanged(TimelineEvent, frozen=True, kw_only=True):
+    """The replacement `order_id` took over cash on delivery from this order, or has collected or passed on some of it.
+
+    `uncollected` is the rest, including what `ReplacementUnpaid` reports. It replaces the amount of an earlier event.
+    """
+
+    order_id: str
+    uncollected: Money
+    at: datetime
+
+    def _summary(self) -> str:
+        return Text("a replacement has ", self.uncollected, " of cash on delivery left to collect")
+
+
 class RecoveryRequested(TimelineEvent, frozen=True, kw_only=True):
     """The database was restored or failed over. The order waits until it has been compared with the providers."""
 
@@ -493,6 +507,7 @@ ProcessEvent = (
     | RecordedPaymentReversed
     | ExcessKept
     | ReplacementUnpaid
+    | ReplacementCashChanged
     | ShopChangeDetected
     | RecoveryRequested
     | RecoveryChecked

@@ -12,7 +12,7 @@ from orderwright.domain.order.prices import AmountDue
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.accounts import payer
-from orderwright.domain.process.accounts.balance import balance, uncharged
+from orderwright.domain.process.accounts.balance import outside_account, uncharged
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import awaited_payment, cash_on_delivery
@@ -41,7 +41,7 @@ def still_to_pay(view: OrderView) -> int:
     """Return the awaited amount for the customer's page, emails and slip, or 0 if the customer may have paid it."""
     if not payer.promised(view.placed) or may_have_paid_unrecorded(view):
         return 0
-    return balance(view).awaited
+    return outside_account(view).awaited
 
 
 def may_have_paid_unrecorded(view: OrderView) -> bool:
@@ -80,7 +80,7 @@ def recordable_payment(view: OrderView) -> Money | None:
     limit = awaited_payment.most_receivable(view)
     if not limit:
         return None
-    amount = awaited_payment.invoice_in_question(view) or balance(view).awaited
+    amount = awaited_payment.invoice_in_question(view) or outside_account(view).awaited
     if not amount and (
         view.order.closed == "cancelled" or not view.process.has_recorded_payment()
     ):  # a transfer can still arrive
@@ -122,7 +122,7 @@ def release_if_nothing_due(view: OrderView, now: datetime) -> Changes:
 
 
 def _open_amount(view: OrderView) -> int:
-    return balance(view).awaited if is_held_for_transfer(view) else uncharged(view)
+    return outside_account(view).awaited if is_held_for_transfer(view) else uncharged(view)
 
 
 def _is_held_for_payment(view: OrderView) -> bool:

@@ -15,7 +15,7 @@ Refunds, returns, claims, withdrawn refunds, payments, edits and cancellations a
 from orderwright.domain.order import EditRequested
 from orderwright.domain.order.prices import kept_units
 from orderwright.domain.process.accounts import parcel_cash, payer
-from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.context import Changes, Context, after, on_process
 from orderwright.domain.process.core.events import AmountNoticePrepared
 from orderwright.domain.process.core.order_view import OrderView
@@ -32,8 +32,8 @@ def prepare_notice(before: OrderView, changes: Changes, context: Context) -> Cha
         return ()
     if _decisions(view) == _decisions(before) or not _gets_notices(view):
         return ()
-    amount = balance(view).awaited
-    if amount == balance(before).awaited - _newly_collected(before, view) or _may_be_payout(before, view):
+    amount = outside_account(view).awaited
+    if amount == outside_account(before).awaited - _newly_collected(before, view) or _may_be_payout(before, view):
         return ()
     is_needless = _has_own_email(before, view) if amount else _ends_without_notice(before, view)
     return () if is_needless else on_process(view, AmountNoticePrepared(amount=view.money(amount), at=context.now))
@@ -44,7 +44,7 @@ def is_latest_notice_current(view: OrderView) -> bool:
     notices = view.process.amount_notices
     if not notices or may_have_paid_unrecorded(view):
         return False
-    return notices[-1].amount.amount == balance(view).awaited
+    return notices[-1].amount.amount == outside_account(view).awaited
 
 
 def _decisions(view: OrderView) -> tuple[object, ...]:

@@ -180,7 +180,7 @@ def _reshipped_item(view: OrderView, key: str, cash: int, refund: int) -> Item:
         key=key,
         tag="refund awaits cash",
         problem=Text("A refund of ", amount, " is owed only if the replacement collects ", view.money(cash)),
-        action="Do not repay it yet. Once the replacement is delivered, dismiss this item, which lists what you owe.",
+        action="Do not repay it yet. If this item remains after the replacement is delivered, dismiss it.",
         actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
         amount=amount,
     )

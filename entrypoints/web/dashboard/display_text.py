@@ -232,17 +232,10 @@ def refunds_through_shop(view: OrderView) -> bool:
     return payer.repayments(view).is_reported and not is_paid_later
 
 
-def reshipped_cash(view: OrderView) -> int:
-    """Return the cash on delivery that counts as paid, although only the replacements show whether it is collected."""
-    return sum(payer.reshipped_cash(view).values())
-
-
-def payment_badge(order: OrderSummary, view: OrderView | None = None) -> tuple[str, str]:
+def payment_badge(order: OrderSummary) -> tuple[str, str]:
     """Return the label and color of the payment status."""
     if not (order.total or order.paid or order.awaited):
         return "no charge", "gray"
-    if order.payment == "paid" and view and reshipped_cash(view):
-        return "replacement collects", "gray"
     name = order.payment
     if name == "none" and order.awaited:  # the order has not reached the payment step
         name = "partially_paid" if order.paid else "awaiting_payment"

@@ -17,7 +17,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.accounts.payer import outside_payments
 from orderwright.domain.process.core.events import AwaitedPaymentReceived
 from orderwright.domain.process.payments.awaited_payment import most_receivable
@@ -82,7 +82,7 @@ def _keep_filter(context: RequestContext, page: Page) -> Page:
 
 
 def _row(view: OrderView) -> _Row:
-    awaited = balance(view).awaited
+    awaited = outside_account(view).awaited
     outside = outside_payments(view)
     return _Row(
         awaited=awaited,

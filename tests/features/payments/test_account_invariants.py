@@ -70,7 +70,8 @@ class CheckedAccount(Account):
 
     def _check(self):
         view, held, price = self.shop.view(ORDER), self.held(), self.price()
-        reshipped = self._reshipped_cash()
+        ended = [parcel for parcel in self._parcels("delivered", "resolved") if parcel.order_id != ORDER]
+        reshipped = self.passed_on - sum(parcel.cash for parcel in ended)
         expect(
             view, outside_account, received=self.received + reshipped, returned=self.repaid, cleared=self.repaid
         )  # 1

@@ -273,12 +273,13 @@ def test_an_unpaid_invoice_whose_goods_came_back_is_voided(shop):
     assert payment(shop) == ("voided", 0, 0, 0)
 
 
-def test_a_replacement_awaits_the_cash_of_the_lost_parcel(shop):
+def test_the_original_order_awaits_the_cash_that_a_replacement_collects(shop):
     place(shop, CASH)
     shop.fill(pot=1)
     shop.ship(outcome=None)
     shop.do(c.ResolveParcel("o1", parcel=1, problem="lost", resolution="replace", replacement_id="again"))
-    assert payment(shop, "again") == ("awaiting_payment", 0, 4390, 4390)
+    assert payment(shop) == ("awaiting_payment", 0, 4390, 4390)
+    assert payment(shop, "again") == ("paid", 0, 0, 0)
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from orderwright.application.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.returns.eligibility import claimable_units
@@ -462,7 +463,8 @@ def test_a_lost_parcel_is_a_sale_again_once_it_is_reshipped_or_found(shop, remed
     shop.ship(outcome="lost")
     assert sales(shop) == [0, 0, 0, 0]
     shop.do(remedy)
-    assert paid_and_owed(shop) == (TOTAL, 0)
+    paid = TOTAL if isinstance(remedy, c.RecordDelivery) else 0
+    assert (awaited(shop), paid_and_owed(shop)) == (TOTAL - paid, (paid, 0))
     assert sales(shop) == [TOTAL, 4000, SHIPPING, TOTAL]
 
 
@@ -529,7 +531,7 @@ def test_a_partial_reshipment_collects_only_its_own_goods_and_the_shipping(shop,
     reship = c.ResolveParcel("o1", lines={1: 3}, resolution="replace", replacement_id="again")
     for command in [reship, c.ResolveParcel("o1", lines={2: 1}, resolution="refund")][::step]:
         shop.do(command)
-    assert to_collect(shop, "again") == {1: awaited(shop, "again")} == {1: 300 + SHIPPING}
+    assert to_collect(shop, "again") == {1: awaited(shop)} == {1: 300 + SHIPPING}
     assert (sales(shop)[:3], money_owed(shop.view("o1"))) == ([1000 + SHIPPING, 1000, SHIPPING], [])
 
 
@@ -567,18 +569,52 @@ def reship_refused_parcel(shop):
 def test_a_refund_is_owed_only_once_the_replacement_has_collected_its_cash(shop, outcome):
     reship_refused_parcel(shop)
     shop.do(c.RefundOrder("o1", amount=130))
-    assert (shop.items(), paid_and_owed(shop)) == (["reshipped-1-1"], (TOTAL, 0))
+    assert (shop.items(), paid_and_owed(shop)) == (["reshipped-1-1"], (0, 0))
     shop.do(c.RecordDelivery("again", parcel=1, outcome=outcome))
     if outcome == "delivered":
-        shop.do(c.DismissItem("o1", item="reshipped-1-1", note="delivered"))
         assert (shop.items(), paid_and_owed(shop)) == (["outside-130"], (TOTAL, 130))
     else:
         shop.do(c.ResolveParcel("again", resolution="none", restock=True))
         assert (shop.items(), paid_and_owed(shop)) == ([], (0, 0))
 
 
-def test_the_answer_that_a_replacement_was_delivered_outlasts_its_question(shop):
+def paid_and_due(shop, *replacements):
+    """Return both amounts of the original order, after checking that its replacements add nothing to them."""
+    assert not any(money.paid or money.due for money in map(balance, map(shop.view, replacements)))
+    return paid_and_owed(shop)[0], balance(shop.view("o1")).due
+
+
+@pytest.mark.parametrize(
+    "proof",
+    [
+        c.RecordDelivery("again", parcel=1, outcome="delivered"),
+        c.CollectPayment("again", how="elsewhere", amount=TOTAL),
+        c.ResolveParcel("again", problem="damaged", lines={2: 1}, resolution="none"),
+    ],
+)
+def test_reshipped_cash_is_due_on_the_original_order_until_it_is_collected(shop, proof):
     reship_refused_parcel(shop)
+    assert paid_and_due(shop, "again") == (0, TOTAL)
+    shop.do(proof)
+    assert paid_and_due(shop, "again") == (TOTAL, 0)
+
+
+def test_reshipped_cash_follows_a_correction_and_a_second_reshipment(shop):
+    reship_refused_parcel(shop)
+    shop.do(c.RecordDelivery("again", parcel=1, outcome="delivered"))
+    shop.do(c.RecordDelivery("again", parcel=1, outcome="lost", correct=True))
+    assert paid_and_due(shop, "again") == (0, TOTAL)
+    shop.fill(cup=3, pot=1)
+    shop.do(c.ResolveParcel("again", resolution="replace", replacement_id="third"))
+    assert paid_and_due(shop, "again", "third") == (0, TOTAL)
+    shop.ship("third")
+    assert paid_and_due(shop, "again", "third") == (TOTAL, 0)
+
+
+def test_the_cash_of_a_replacement_from_an_older_release_reads_as_paid_and_staff_confirm_it(shop, monkeypatch):
+    monkeypatch.setattr(OrderView, "reports_cash", lambda _: False)
+    reship_refused_parcel(shop)
+    assert (paid_and_owed(shop), awaited(shop), awaited(shop, "again")) == ((TOTAL, 0), 0, TOTAL)
     shop.do(c.RefundOrder("o1", amount=130))
     shop.do(c.DismissItem("o1", item="reshipped-1-1", note="delivered"))
     shop.do(c.SettleMoneyOwed("o1", item="outside-130", note="bank transfer"))

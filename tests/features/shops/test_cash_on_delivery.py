@@ -9,6 +9,8 @@ from orderwright import commands as c
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.reports.sales import sales_rows
 from orderwright.application.submission import parse_order
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.imports import from_woocommerce
 from tests.kit.reports import ALL_DAYS, movements
@@ -171,6 +173,13 @@ def test_reshipped_cash_counts_once_if_the_shop_then_reports_the_payment(shop, p
             shop.memory.do(c.RecordDelivery(replacement, parcel=1, outcome=step))
         shop.settle()
         assert movements(shop.memory.store, "position net")[: len(earlier)] == earlier
+        original, other = balance(shop.view(order)), balance(shop.memory.view(encode_id(replacement)))
+        assert (original.paid, other.paid, other.due) == (
+            sum(net for (net,) in movements(shop.memory.store, "net")),
+            0,
+            0,
+        )
+        assert step == "close" or original.paid + original.due == 2480
     assert net_and_debts(shop) == (2480, [])
 
 

@@ -23,7 +23,7 @@ ALLOWED_AFTER_CLOSE = {
     "ShopRefundRequested",
     *("AwaitedPaymentReceived", "RecordedPaymentReversed", "ShopPaymentReversed", "ExcessKept", "ReplacementUnpaid"),
     *("ProviderAssigned", "ProviderChangeDetected"),
-    "BankDetailsRecorded",
+    *("BankDetailsRecorded", "ReplacementCashChanged"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     *("ContactChanged", "EmailResendRequested", "AmountNoticePrepared", "LabelRateRefused"),

@@ -55,7 +55,21 @@ def _awaited(model: OrderModel, events: list[Event]) -> int:
     if reads and not reads[-1].get("is_paid_later"):
         return 0
     open_invoice = max(0, _invoice(model) - _paid_for_invoice(events)) - _not_invoiced(model, events)
-    return max(0, open_invoice) + _cash_in_transit(model, events)
+    if any(row.get("reports_cash") for row in _own(events, "ReplacementLinked")):
+        return 0
+    return max(0, open_invoice) + _cash_in_transit(model, events) + _reshipped(model, events)
+
+
+def _reshipped(model: OrderModel, events: list[Event]) -> int:
+    """Return the cash of undelivered parcels that replacements have yet to collect."""
+    uncollected = Counter(
+        {row["order_id"]: row["uncollected"]["amount"] for row in _own(events, "ReplacementCashChanged")}
+    )
+    if not uncollected or _may_have_paid_in_shop(events):
+        return 0
+    unpaid = Counter({row["order_id"]: row["amount"]["amount"] for row in _own(events, "ReplacementUnpaid")})
+    failed = sum(due for parcel, due in _cash_by_parcel(model) if parcel.state in {"lost", "returned"})
+    return min((uncollected - unpaid).total(), failed - _undelivered(model, events))
 
 
 def _cash_in_transit(model: OrderModel, events: list[Event]) -> int:

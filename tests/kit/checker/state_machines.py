@@ -573,6 +573,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "RecordedPaymentReversed",
             "ExcessKept",
             "ReplacementUnpaid",
+            "ReplacementCashChanged",
             "AmountNoticePrepared",
             "EmailResendRequested",
             "LabelRateRefused",

@@ -345,8 +345,6 @@ class Account:
             self.excess = 0
 
     def repay(self):
-        if self._reshipped_cash():
-            return
         for item in self._debts()[:1]:
             self._do(c.SettleMoneyOwed(ORDER, item=item.key, note="paid by transfer"))
             self.repaid += item.amount.amount
@@ -375,11 +373,6 @@ class Account:
     def _still_to_pay(self):
         return self.price() - self.held() + self._listed()
 
-    def _reshipped_cash(self):
-        """Return the cash that replacements have yet to collect. The manual tells staff to repay nothing until then."""
-        ended = [parcel for parcel in self._parcels("delivered", "resolved") if parcel.order_id != ORDER]
-        return self.passed_on - sum(parcel.cash for parcel in ended)
-
     def _can_refund(self, amount):
         """Return whether the shipped goods are paid for, and cost at least this amount."""
         return amount <= self._shipped_price() <= self.held() - self._listed()
@@ -394,7 +387,6 @@ class Account:
         if self.shop.store.head() != head:
             self.excess = min(self.excess, self._listed())
             self._answer_about_the_invoice()
-            self._confirm_reshipped_cash()
             self._check()
             self._check_movements()
 
@@ -440,9 +432,8 @@ class Account:
         self._check_latest_email()
         recorded = balance(self.shop.view(ORDER))
         assert recorded.owed == listed, f"balance: {recorded.owed} owed, with {state}"
-        # The original order counts reshipped cash as received, because it does not see the replacement's delivery.
         received = recorded.paid - recorded.returned - self.kept
-        assert 0 <= received - held <= self._reshipped_cash(), f"balance: {recorded.paid} paid, with {state}"
+        assert received == held, f"balance: {recorded.paid} paid, with {state}"
         assert recorded.awaited <= recorded.due, f"balance: {recorded.awaited} awaited, but {recorded.due} due"
         # Nobody knows yet whether the cash of a parcel that did not arrive will be collected.
         if not any(parcel.cash for parcel in self._parcels("lost", "returned")):
@@ -473,8 +464,8 @@ class Account:
         assert received == self.receipts, f"{state}, but {dict(self.receipts)} arrived"
         assert returned.total() == self.repaid == money.repaid, state
 
-        # The balance has the cash of reshipped parcels on the original order, even before it arrives.
-        by_means = Counter({"Cash on delivery": self._reshipped_cash()})
+        # The balance has the cash of reshipped parcels on the original order.
+        by_means = Counter()
         for (_, means), amount in received.items():
             by_means[means] += amount
         in_balance = Counter()
@@ -483,7 +474,8 @@ class Account:
             in_balance[means] += 0 if part.paid_later else part.amount
         assert by_means == in_balance, f"{state}, but the balance has {dict(in_balance)}"
         for (_, means), amount in returned.items():
-            is_in_doubt = means == "unspecified" and (self.has_store_credit or len(+self.receipts) > 1 or self.reversed)
+            has_several_means = self.has_store_credit or len(+self.receipts) > 1 or self.passed_on
+            is_in_doubt = means == "unspecified" and (has_several_means or self.reversed)
             assert is_in_doubt or amount <= by_means[means], state
 
     def _answer_about_the_invoice(self):
@@ -494,11 +486,6 @@ class Account:
                 self._record_payment(self.unrecorded)
             elif key.startswith("invoice-"):
                 self._do(c.DismissItem(ORDER, item=key, note="not paid"))
-
-    def _confirm_reshipped_cash(self):
-        for key in self.shop.items():
-            if key.startswith("reshipped-") and key in self.shop.items() and not self._reshipped_cash():
-                self._do(c.DismissItem(ORDER, item=key, note="delivered"))
 
     def _recorded_means(self):
         other_means = "Cash on delivery" if "cash" in self.options else "unspecified"

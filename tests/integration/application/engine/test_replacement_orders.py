@@ -1,4 +1,4 @@
-"""Test on PostgreSQL that a dispute and the hold on the order's replacement are stored together."""
+"""Test on PostgreSQL that an order's event and its effect on a replacement or an original order are stored together."""
 
 from dataclasses import replace
 
@@ -7,9 +7,18 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.engine import replacement_order_holds
 from orderwright.application.payments.commands import SyncPayment
-from orderwright.domain.outside import DisputeState, PaymentState, PaymentStates, ReadPayments
+from orderwright.domain.order import SettledElsewhere
+from orderwright.domain.outside import (
+    DisputeState,
+    ParcelStatus,
+    PaymentState,
+    PaymentStates,
+    ReadPayments,
+    TrackParcel,
+)
 from orderwright.domain.process import Policy
-from tests.kit.orders import eur
+from orderwright.domain.process.accounts.balance import balance
+from tests.kit.orders import an_order, eur
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 from tests.kit.shop.pipeline import drive
 
@@ -51,4 +60,47 @@ def test_a_dispute_is_never_stored_without_the_hold(shop, monkeypatch, fault):
     monkeypatch.setattr(replacement_order_holds, "read_replacements", read_then_fail)
     shop.handler.execute(SyncPayment("o1"), actor="staff")
     drive(shop, is_disputed)
+    assert not shop.store.dead_letters()
+
+
+@pytest.mark.parametrize("is_changed_concurrently", [False, True])
+def test_a_tracked_delivery_is_never_stored_without_the_payment_of_the_original(
+    shop, monkeypatch, is_changed_concurrently
+):
+    call, read = shop.world.call, replacement_order_holds.read_views
+    fates = ["lost"]
+    reported = []
+    refunds = [c.RefundOrder("o1", amount=130)] * is_changed_concurrently
+
+    def report_fate(request, **options):
+        if isinstance(request, TrackParcel):
+            reported.append(fates[-1])
+            return ParcelStatus(status=fates[-1], at=shop.store.now())
+        return call(request, **options)
+
+    def read_then_refund(store, order_ids):
+        views = read(store, order_ids)
+        if refunds and "delivered" in reported:
+            shop.handler.execute(refunds.pop(), actor="staff")
+        return views
+
+    def is_delivered():
+        delivered = any(parcel.delivered for parcel in shop.view("o1-R1").fulfillments.values())
+        money = balance(shop.view("o1"))
+        assert (money.paid, money.due) == ((total, 0) if delivered else (0, total))
+        return delivered
+
+    monkeypatch.setattr(shop.world, "call", report_fate)
+    monkeypatch.setattr(replacement_order_holds, "read_views", read_then_refund)
+    total = an_order().total.amount
+    shop.receive("cup", 6)
+    shop.receive("pot", 2)
+    cash = SettledElsewhere(by="Cash on delivery", amount=total)
+    shop.place("o1", payment_token="", settled=(cash,), cash_on_delivery=total)
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+    fates.append("delivered")
+    shop.handler.execute(c.ResolveParcel("o1", resolution="replace"), actor="staff")
+    drive(shop, is_delivered, wake_ready_jobs=True)
+    assert not refunds
     assert not shop.store.dead_letters()

@@ -392,17 +392,16 @@ def test_shipping_includes_its_tax_as_the_lines_do(staff):
     assert "Shipping, including tax €6.14 Total €26.14" in text(staff.html())
 
 
-def test_a_reshipped_cash_order_says_that_its_replacement_collects(staff):
+def test_a_reshipped_cash_order_awaits_the_cash_that_its_replacement_collects(staff):
     staff.order("o1", CUP, settled=[{"by": "Cash on delivery", "amount": 2499}], cash_on_delivery=2499)
     staff.do(c.ShipParcel("o1"))
     staff.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
     staff.do(c.ResolveParcel("o1", resolution="replace"))
     page = text(staff.html())
-    assert "replacement collects not delivered" in page
-    assert "Of which the replacement collects €24.99" in page
+    assert "Net paid €0.00 Still to pay by Cash on delivery €24.99" in page
     replacement, original = staff.rows("/orders")
-    assert "awaiting payment" in replacement
-    assert "replacement collects" in original
+    assert "no charge" in replacement
+    assert "awaiting payment" in original
 
 
 def test_an_edit_of_an_unpaid_invoice_is_not_called_paid(staff):
