@@ -131,9 +131,10 @@ def test_the_payment_for_a_replacement_that_never_arrives_is_owed(shop, paid, en
 @pytest.mark.parametrize("parts", [[None], [{2: 1}, None]])
 def test_the_next_replacement_collects_only_what_is_unpaid(shop, paid, parts):
     reship_and_record(shop, paid)
-    awaited = 0
+    to_collect = 0
     for number, lines in enumerate(parts):
         shop.do(c.CancelOrder("o1-R1", lines=lines))
         shop.do(c.ResolveCancelledReplacement("o1-R1", resolution="replace", replacement_id=f"next-{number}"))
-        awaited += money(shop, f"next-{number}").awaited
-    assert (awaited, money(shop).paid, money(shop).owed) == (TOTAL - paid, TOTAL, 0)
+        to_collect += shop.view(f"next-{number}").returns.link.to_collect
+    assert to_collect == money(shop).awaited == TOTAL - paid
+    assert (money(shop).paid, money(shop).owed) == (paid, 0)

@@ -49,14 +49,15 @@ def test_returned_goods_prove_the_delivery(shop):
     assert awaited_later(shop) == (0, "delivered")
 
 
-def test_the_replacement_of_a_parcel_that_comes_back_late_awaits_its_cash(shop):
+def test_the_cash_of_a_parcel_that_comes_back_late_is_awaited_until_its_replacement_is_reported(shop):
     shop.order(CUPS, **CASH)
     shop.ship(outcome=None)
     shop.advance(days=15)
     reship = c.ResolveParcel("o1", problem="returned", resolution="replace", restock=True)
     replacement = shop.do(reship).effect.replacement_id
     shop.ship(replacement, outcome=None)
-    assert awaited_later(shop, replacement) == (TOTAL, None)
+    assert awaited_later(shop, replacement) == (0, None)
+    assert balance(shop.view("o1")).awaited == TOTAL
 
 
 def test_a_pickup_awaits_its_cash_until_it_is_collected(shop):

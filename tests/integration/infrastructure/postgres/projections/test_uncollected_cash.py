@@ -42,18 +42,22 @@ def projected(shop, database):
     "remedy",
     [c.ResolveParcel("o1", resolution="replace"), c.RecordDelivery("o1", parcel=1, outcome="delivered", correct=True)],
 )
-def test_a_lost_parcel_is_unpaid_until_it_is_reshipped_or_found(shop, database, remedy):
+def test_a_lost_parcel_is_unpaid_until_it_or_its_replacement_is_delivered(shop, database, remedy):
     assert projected(shop, database) == (0, "awaiting_payment", 1)
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
     assert projected(shop, database) == (0, "voided", 1)
     shop.do(remedy)
+    if isinstance(remedy, c.ResolveParcel):
+        assert projected(shop, database) == (0, "awaiting_payment", 1)
+        shop.do(c.ShipParcel("o1-R1"))
+        shop.do(c.RecordDelivery("o1-R1", parcel=1, outcome="delivered"))
     assert projected(shop, database) == (CASH, "paid", 1)
 
 
 def test_a_reshipped_parcel_is_unpaid_again_once_its_lost_replacement_is_refunded(shop, database):
     shop.do(c.ResolveParcel("o1", problem="lost", resolution="replace", replacement_id="again"))
     shop.do(c.ShipParcel("again"))
-    assert projected(shop, database) == (CASH, "paid", 1)
+    assert projected(shop, database) == (0, "awaiting_payment", 1)
     shop.do(c.ResolveParcel("again", problem="lost", resolution="refund", shipping=True))
     assert projected(shop, database) == (0, "voided", 1)
 
