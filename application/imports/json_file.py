@@ -68,13 +68,18 @@ class JsonFile(OrderFile):
         versions = shopify_graphql.join_bulk_rows(orjson.loads(record))[::-1]
         if len(versions) == 1:
             return versions[0]
-        latest = max(versions, key=_updated_at)
-        for version in versions:
-            if _updated_at(version) in {0, _updated_at(latest)}:
-                with suppress(CommandRefused):  # an unreadable version has no status
-                    if self._reader(JsonObject(version)).skip_reasons() - {SkipReason.UNPAID, SkipReason.OTHER_STATUS}:
-                        return version
-        return latest
+        newest = max(map(_updated_at, versions))
+        candidates = [version for version in versions if _updated_at(version) in {0, newest}]
+        candidates.sort(key=_updated_at, reverse=True)
+        return min(candidates, key=self._skip_rank)
+
+    def _skip_rank(self, version: dict[str, Any]) -> int:
+        """Rank a version by its first `SkipReason`. An unpaid order is as open as one without a reason."""
+        ranks = list(SkipReason)
+        reasons = {SkipReason.UNPAID}
+        with suppress(CommandRefused):  # an unreadable version has no status
+            reasons |= self._reader(JsonObject(version)).skip_reasons()
+        return min(map(ranks.index, reasons))
 
 
 def unwrap_orders(document: object) -> list[object]:
