@@ -9,8 +9,8 @@ from orderwright.domain.process.core.context import Changes, after, on_process
 from orderwright.domain.process.core.events import RecoveryRequested
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.payments.amount_notices import prepare_notice
-from orderwright.domain.process.payments.cash_on_delivery import report_replacement_cash
 from orderwright.domain.process.payments.money_owed import has_storefront_debt, may_have_lost_repayments
+from orderwright.domain.process.returns.replacement_cash import report_replacement_cash
 from orderwright.domain.process.stock.backorders import update_reservations
 
 LatestRestore = Callable[[], Restore | None]
@@ -51,4 +51,4 @@ def replacement_cash_changes(
         return ()
     paid = linked.get(view.paid_order_id(), view)
     orders = [after(order, changes) for order in (view, *linked.values())]
-    return tuple(change for order in orders for change in report_replacement_cash(order, paid, now))
+    return report_replacement_cash(orders, view.originals, paid, now)

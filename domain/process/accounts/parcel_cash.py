@@ -70,8 +70,8 @@ def passed_on(view: OrderView, number: int, reshipped: Counter[int]) -> int:
 def for_cancelled(view: OrderView, units: Counter[int], claim: int) -> int:
     """Return the unpaid cash for a replacement's cancelled units in a claim. A payment counts for the last claims."""
     earlier = [item.settlement for item in claims(view, NO_PARCEL) if item.settlement and item.opened.number < claim]
-    rest = _cancelled_cash(view) - sum(price(view, by_line(settled.units)) for settled in earlier)
-    return max(0, min(price(view, units), rest))
+    rest = _cancelled_cash(view) - sum(_cancelled_price(view, by_line(settled.units)) for settled in earlier)
+    return max(0, min(_cancelled_price(view, units), rest))
 
 
 def cancelled_unpaid(view: OrderView) -> int:
@@ -79,7 +79,7 @@ def cancelled_unpaid(view: OrderView) -> int:
     settlements = [item.settlement for item in claims(view, NO_PARCEL) if item.settlement]
     resent = sum(for_cancelled(view, by_line(each.units), each.number) for each in settlements if each.replacement_id)
     units = by_line(view.order.cancelled) - reshipped_units(view, NO_PARCEL)
-    return min(price(view, units), _cancelled_cash(view) - resent)
+    return min(_cancelled_price(view, units), _cancelled_cash(view) - resent)
 
 
 def reshipped_units(view: OrderView, number: int, *, before: int | None = None) -> Counter[int]:
@@ -184,7 +184,15 @@ def _cancelled_cash(view: OrderView) -> int:
     """Return the price of a replacement's cancelled units, less the recorded payments that its other units leave over."""
     recorded = sum(receipt.instead_of_cash for receipt in view.process.receipts)
     used = price(view, +units_not_cancelled(view)) - sum(shares(view).values())
-    return max(0, price(view, by_line(view.order.cancelled)) - (recorded - used))
+    return max(0, _cancelled_price(view, by_line(view.order.cancelled)) - (recorded - used))
+
+
+def _cancelled_price(view: OrderView, units: Counter[int]) -> int:
+    """Return the price of a replacement's cancelled units, with the rounding remainder that its other units leave."""
+    if not view.reports_cash():  # releases up to 0.11.0 stored amounts without the remainder
+        return price(view, units)
+    ordered = Counter({line.number: line.quantity for line in view.placed.lines})
+    return price(view, ordered) - price(view, ordered - units)
 
 
 def _total(view: OrderView, units: Counter[int], paid_afterward: int) -> int:

@@ -372,8 +372,7 @@ def reshipped_cash(view: OrderView) -> dict[str, int]:
     reported = _left_to_collect(view)
     for number in view.fulfillments:
         settlements = [item.settlement for item in parcel_cash.claims(view, number) if item.settlement]
-        replacements = {settled.replacement_id for settled in settlements if settled.replacement_id}
-        key = f"reshipped-{number}-{len(replacements)}"
+        key, replacements = _reshipments(view, number)
         refunded = {settled.replacement_id for settled in settlements if _is_refunded_whole(view, settled)}
         if not (replacements and is_unpaid_parcel(view, number)):
             continue
@@ -384,6 +383,12 @@ def reshipped_cash(view: OrderView) -> dict[str, int]:
         elif replacements - arrived - refunded and key not in view.process.dismissed:
             amounts[key] = cash
     return {key: amount for key, amount in amounts.items() if amount}
+
+
+def is_reported_reshipment(view: OrderView, key: str) -> bool:
+    """Return whether the replacements report the `reshipped_cash` with this key, so that staff need not confirm it."""
+    replacements = dict(_reshipments(view, number) for number in view.fulfillments)[key]
+    return replacements <= view.process.uncollected_by_replacements.keys()
 
 
 def awaited_from_replacements(view: OrderView) -> int:
@@ -427,6 +432,11 @@ def unreported_surplus_cash(view: OrderView) -> dict[int, int]:
     }
 
 
+def has_collected_cash(view: OrderView) -> bool:
+    """Return whether a parcel has collected cash on delivery, or has passed it on to a replacement."""
+    return _cash(view)[0] > 0
+
+
 def _cash(view: OrderView) -> tuple[int, int]:
     """Return the cash that is collected, and the cash that will be."""
     if not view.placed.cash_on_delivery:
@@ -439,6 +449,13 @@ def _cash(view: OrderView) -> tuple[int, int]:
     surplus = [cash for n, cash in parcel_cash.surplus_shares(view).items() if parcel_cash.has_arrived(view, n)]
     charged = sum(shares.values()) + sum(surplus)
     return charged - awaited - sum(unpaid_cash(view).values()), awaited
+
+
+def _reshipments(view: OrderView, number: int) -> tuple[str, set[str]]:
+    """Return the key of the item about a parcel's reshipped cash, and the IDs of the parcel's replacements."""
+    settlements = [item.settlement for item in parcel_cash.claims(view, number) if item.settlement]
+    replacements = {settled.replacement_id for settled in settlements if settled.replacement_id}
+    return f"reshipped-{number}-{len(replacements)}", replacements
 
 
 def _left_to_collect(view: OrderView) -> int:

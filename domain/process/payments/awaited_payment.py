@@ -175,12 +175,18 @@ def _cash_item(view: OrderView, number: int, refund: int) -> Item:
 
 def _reshipped_item(view: OrderView, key: str, cash: int, refund: int) -> Item:
     amount = view.money(refund)
+    if payer.is_reported_reshipment(view, key):
+        advice = "Update the delivery status of the replacement's parcel when you know it."
+        action = Action(ActionName.SHOW_ORDER, view.order_id)
+    else:
+        advice = "Once the replacement is delivered, dismiss this item, which lists what you owe."
+        action = Action(ActionName.DISMISS, view.order_id, item=key)
     return Item(
         kind=Kind.PAYMENT_CHECK,
         key=key,
         tag="refund awaits cash",
         problem=Text("A refund of ", amount, " is owed only if the replacement collects ", view.money(cash)),
-        action="Do not repay it yet. If this item remains after the replacement is delivered, dismiss it.",
-        actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
+        action=f"Do not repay it yet. {advice}",
+        actions=(action,),
         amount=amount,
     )

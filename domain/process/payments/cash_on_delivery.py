@@ -15,7 +15,7 @@ from orderwright.domain.order.events import EditRequested
 from orderwright.domain.process.accounts import parcel_cash, payer
 from orderwright.domain.process.accounts.balance import outside_account
 from orderwright.domain.process.core.context import Changes, after
-from orderwright.domain.process.core.events import ReplacementCashChanged, ReplacementUnpaid
+from orderwright.domain.process.core.events import ReplacementUnpaid
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shops.changes import was_imported_unpaid
 from orderwright.domain.returns import ParcelProblem, ReturnSettled
@@ -145,18 +145,6 @@ def collecting_replacements(view: OrderView) -> dict[str, int]:
     """Return, by encoded order ID, the cash that replacements have taken over from the order's parcels."""
     replaced = [settled for settled in view.returns.settlements() if settled.replacement_id]
     return {each.replacement_id: due for each in replaced if (due := due_for_replacement(view, each.number))}
-
-
-def report_replacement_cash(view: OrderView, paid: OrderView, now: datetime) -> Changes:
-    """Tell the `paid` order how much of its cash the replacement `view` has neither collected nor passed on."""
-    if not view.reports_cash():
-        return ()
-    awaited = sum(cash for number, cash in parcel_cash.shares(view).items() if payer.is_awaited_parcel(view, number))
-    amount = awaited + parcel_cash.cancelled_unpaid(view) + sum(payer.unpaid_cash(view).values())
-    if amount == paid.process.uncollected_by_replacements.get(view.order_id):
-        return ()
-    event = ReplacementCashChanged(order_id=view.order_id, uncollected=paid.money(amount), at=now)
-    return ((process_stream(paid.order_id), (event,)),)
 
 
 def report_unpaid_replacement(view: OrderView, paid: OrderView, now: datetime) -> Changes:

@@ -17,7 +17,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.accounts.payer import outside_payments
 from orderwright.domain.process.core.events import AwaitedPaymentReceived
 from orderwright.domain.process.payments.awaited_payment import most_receivable
@@ -82,14 +82,15 @@ def _keep_filter(context: RequestContext, page: Page) -> Page:
 
 
 def _row(view: OrderView) -> _Row:
-    awaited = outside_account(view).awaited
+    own = outside_account(view).awaited
+    awaited = own or balance(view).awaited  # the cash that a replacement collects is recorded with its delivery
     outside = outside_payments(view)
     return _Row(
         awaited=awaited,
         state=f"{len(view.process.receipts)}-{awaited}",
-        is_recordable=most_receivable(view) > 0 and not view.returns.link,
+        is_recordable=own > 0 and most_receivable(view) > 0 and not view.returns.link,
         is_from_shop=outside.is_reported,
-        on_delivery=outside.on_delivery,
+        on_delivery=outside.on_delivery if own else awaited,
         means=awaited_means(view),
     )
 

@@ -611,6 +611,76 @@ def test_reshipped_cash_follows_a_correction_and_a_second_reshipment(shop):
     assert paid_and_due(shop, "again", "third") == (TOTAL, 0)
 
 
+def payment_status(shop):
+    return fold_order(sorted(order_events(shop.store, "o1"), key=lambda recorded: recorded.position)).payment
+
+
+@pytest.mark.parametrize("is_shipped", [False, True])
+def test_a_replacement_that_is_found_has_collected_the_cash_of_its_own_replacement(shop, is_shipped):
+    reship_refused_parcel(shop)
+    shop.do(c.RecordDelivery("again", parcel=1, outcome="lost"))
+    shop.fill(cup=3, pot=1)
+    shop.do(c.ResolveParcel("again", resolution="replace", replacement_id="third"))
+    if is_shipped:
+        shop.do(c.ShipParcel("third"))
+    shop.do(c.RecordDelivery("again", parcel=1, outcome="delivered", correct=True))
+    assert paid_and_due(shop, "again", "third") == (TOTAL, 0)
+    shop.do(c.RecordDelivery("third", parcel=1, outcome="returned") if is_shipped else c.CancelOrder("third"))
+    shop.do(c.RefundOrder("o1", amount=130))
+    assert paid_and_owed(shop) == (TOTAL, 130)
+
+
+def test_staff_cannot_dismiss_a_refund_that_waits_for_the_report_of_a_replacement(shop):
+    reship_refused_parcel(shop)
+    shop.do(c.RefundOrder("o1", amount=130))
+    with pytest.raises(CommandRefused):
+        shop.do(c.DismissItem("o1", item="reshipped-1-1", note="delivered"))
+    assert shop.items() == ["reshipped-1-1"]
+
+
+def test_an_order_is_paid_once_its_partial_reshipment_has_collected_the_cash(shop):
+    shop.fill(cup=6, pot=1)
+    order(shop)
+    shop.ship(outcome="lost")
+    shop.do(c.ResolveParcel("o1", lines={1: 3}, resolution="replace", replacement_id="again"))
+    shop.do(c.ResolveParcel("o1", lines={2: 1}, resolution="refund"))
+    assert payment_status(shop) == "awaiting_payment"
+    shop.ship("again")
+    assert (payment_status(shop), balance(shop.view("o1")).paid) == ("paid", 1000 + SHIPPING)
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_an_order_is_paid_if_one_parcel_is_delivered_and_the_other_is_refused_or_cancelled(shop, is_refused):
+    split_order(shop)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    if is_refused:
+        shop.do(c.ShipParcel("o1", parcel=2))
+        shop.do(c.RecordDelivery("o1", parcel=2, outcome="returned"))
+    else:
+        shop.do(c.CancelOrder("o1", lines={2: 1}))
+    assert (payment_status(shop), paid_and_owed(shop)) == ("paid", (1000 + SHIPPING, 0))
+
+
+@pytest.mark.parametrize("lines", [{2: 1}, {1: 1}])
+@pytest.mark.parametrize("resolution", ["replace", "refund"])
+def test_the_rounding_remainder_of_a_partly_cancelled_replacement_is_not_received(shop, lines, resolution):
+    shop.fill(cup=9, pot=3)
+    order(shop)
+    shop.ship(outcome="lost")
+    shop.do(c.ResolveParcel("o1", resolution="replace", replacement_id="again"))
+    shop.do(c.CancelOrder("again", lines=lines))
+    assert paid_and_due(shop, "again") == (0, TOTAL)
+    replacement = {"replacement_id": "third"} if resolution == "replace" else {}
+    shop.do(c.ResolveCancelledReplacement("again", resolution=resolution, **replacement))
+    order_ids = ["again", *replacement.values()]
+    cash = sum(sum(to_collect(shop, order_id).values()) for order_id in order_ids)
+    assert paid_and_due(shop, *order_ids) == (0, cash)
+    for order_id in order_ids:
+        shop.ship(order_id)
+    assert (payment_status(shop), paid_and_due(shop, *order_ids)) == ("paid", (cash, 0))
+
+
 def test_the_cash_of_a_replacement_from_an_older_release_reads_as_paid_and_staff_confirm_it(shop, monkeypatch):
     monkeypatch.setattr(OrderView, "reports_cash", lambda _: False)
     reship_refused_parcel(shop)

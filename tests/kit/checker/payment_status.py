@@ -276,7 +276,8 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int, aw
     if paid >= total:
         return "paid"
     if any(in_advance[-1:]):
-        is_short = model.outcome == "cancelled" or (has_failed and not model.cancelled)
+        cash = sum(due for _, due in _cash_by_parcel(model)) - _undelivered(model, events)
+        is_short = model.outcome == "cancelled" or (has_failed and not model.cancelled and cash <= 0)
         return "voided" if not paid else "partially_paid" if is_short else "paid"
     is_open = sum(model.captured.values()) + settled < (model.authorized or 0) - model.voided
     unshipped = model.ordered - model.cancelled - model.shipped()

@@ -67,7 +67,7 @@ def test_a_dispute_is_never_stored_without_the_hold(shop, monkeypatch, fault):
 def test_a_tracked_delivery_is_never_stored_without_the_payment_of_the_original(
     shop, monkeypatch, is_changed_concurrently
 ):
-    call, read = shop.world.call, replacement_order_holds.read_views
+    call, read = shop.world.call, replacement_order_holds.read_originals
     fates = ["lost"]
     reported = []
     refunds = [c.RefundOrder("o1", amount=130)] * is_changed_concurrently
@@ -78,11 +78,11 @@ def test_a_tracked_delivery_is_never_stored_without_the_payment_of_the_original(
             return ParcelStatus(status=fates[-1], at=shop.store.now())
         return call(request, **options)
 
-    def read_then_refund(store, order_ids):
-        views = read(store, order_ids)
+    def read_then_refund(store, view):
+        with_originals = read(store, view)
         if refunds and "delivered" in reported:
             shop.handler.execute(refunds.pop(), actor="staff")
-        return views
+        return with_originals
 
     def is_delivered():
         delivered = any(parcel.delivered for parcel in shop.view("o1-R1").fulfillments.values())
@@ -91,7 +91,7 @@ def test_a_tracked_delivery_is_never_stored_without_the_payment_of_the_original(
         return delivered
 
     monkeypatch.setattr(shop.world, "call", report_fate)
-    monkeypatch.setattr(replacement_order_holds, "read_views", read_then_refund)
+    monkeypatch.setattr(replacement_order_holds, "read_originals", read_then_refund)
     total = an_order().total.amount
     shop.receive("cup", 6)
     shop.receive("pot", 2)

@@ -402,6 +402,9 @@ def test_a_reshipped_cash_order_awaits_the_cash_that_its_replacement_collects(st
     replacement, original = staff.rows("/orders")
     assert "no charge" in replacement
     assert "awaiting payment" in original
+    form = text(staff.browser.get("/record-payments").text)
+    assert "€24.99 to pay on delivery" in form
+    assert "Record the delivery" in form
 
 
 def test_an_edit_of_an_unpaid_invoice_is_not_called_paid(staff):
