@@ -44,5 +44,6 @@ Invariants:
 - A slow service or a broken order does not stop the others. Each service has its own pool of calls. A batch that raises
   an exception is repeated one order at a time, and only the failing order's jobs are retried or become dead letters.
 
-Reading order: `loop`, `claimed_jobs`, `bulkhead`, `job_claiming`, `poison_jobs`, `service_calls`, `lease`, then `worker`.
+Reading order: `loop`, `claimed_jobs`, `bulkhead`, `job_claiming`, `due_queues`, `limited_services`, `poison_jobs`,
+`service_calls`, `lease`, then `worker`.
 """
