@@ -5,10 +5,12 @@ import email
 import json
 import logging
 import ssl
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from email.message import EmailMessage  # noqa: TC003 - an annotation of a field
 from email.policy import default
+from math import inf
 from typing import Any
 
 from aiosmtpd import controller, smtp
@@ -31,10 +33,15 @@ class SmtpServer:
 
     `replies` maps an SMTP command to a reply, or to `DROP` (disconnect), `SILENCE` (never reply) or `GONE` (accept,
     then disconnect). Each connection sends EHLO once, or twice with STARTTLS.
+
+    `replies` also maps a recipient's address to the reply to its RCPT command. `replies_after_limit` replaces `replies`
+    on a connection that has sent `emails_per_connection` emails.
     """
 
     def __init__(self, replies: dict[str, str]) -> None:
         self.replies = replies
+        self.replies_after_limit: dict[str, str] = {}
+        self.emails_per_connection = inf
         self.messages: list[EmailMessage] = []
         self.recipients: list[str] = []
         self.ehlo_hostnames: list[str] = []
@@ -42,6 +49,7 @@ class SmtpServer:
         self.delay_s = 0.0  # between accepting an email and confirming it
         self.peak_connections = 0
         self._connections: set[smtp.SMTP] = set()
+        self._accepted: Counter[smtp.SMTP] = Counter()
 
     @property
     def open_connections(self) -> int:
@@ -64,11 +72,12 @@ class SmtpServer:
 
     async def handle_RCPT(self, server: Any, session: Any, envelope: Any, address: str, options: list[str]) -> str:  # noqa: N802
         envelope.rcpt_tos.append(address)
-        return await self._reply("RCPT", server)
+        return await self._reply(address if address in self.replies else "RCPT", server)
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802
         reply = await self._reply("DATA", server)
         if reply.startswith("250"):
+            self._accepted[server] += 1
             self.recipients += envelope.rcpt_tos
             self.messages.append(email.message_from_bytes(envelope.content, policy=default))
             if self.delay_s:
@@ -76,7 +85,8 @@ class SmtpServer:
         return reply
 
     async def _reply(self, command: str, server: Any) -> str:
-        reply = self.replies.get(command, "250 OK")
+        replies = self.replies if self._accepted[server] < self.emails_per_connection else self.replies_after_limit
+        reply = replies.get(command, "250 OK")
         if reply == DROP:
             server.transport.abort()
         if reply == SILENCE:

@@ -242,6 +242,91 @@ def test_bad_mailbox_is_not_retried(reply: str) -> None:
     assert send_with_replies(email_request("sender@example.com"), RCPT=reply) == Refused(code="smtp_550")
 
 
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "550 Unrouteable address",
+        "550-Requested action not taken: mailbox unavailable\r\n550 invalid DNS MX or A/AAAA resource record",
+        "550 The domain gmial.example has no MX record",
+        "550 #5.1.0 Address rejected",
+        "550 5.4.4 Unable to route",
+        "553 Requested action not taken: mailbox name not allowed",
+        "556 Domain does not accept mail",
+        "501 <ada@gmial.example>: malformed address",
+    ],
+)
+def test_refusal_of_only_the_customer_address_is_permanent_and_sends_nothing(reply: str) -> None:
+    with smtp_server({"ada@gmial.example": reply}) as smtp, closing(notifier(smtp, threads=1)) as mail:
+        assert mail.notify(email_request("ada@gmial.example")) == Refused(code=f"smtp_{reply[:3]}")
+        assert isinstance(mail.notify(email_request()), CustomerNotified)
+        assert smtp.recipients == ["ada@example.com"]
+
+
+@pytest.mark.parametrize(
+    "reply", ["550 Administrative prohibition", "550 Unrouteable address", "550 Absender gesperrt", "553 Blocked IP"]
+)
+@pytest.mark.parametrize("disconnects", [False, True])
+def test_refusal_of_every_address_is_a_failure_of_the_service(reply: str, disconnects: bool) -> None:
+    replies = {"RCPT": reply, "orders@shop.example": DROP if disconnects else reply}
+    with pytest.raises(Transient) as raised:
+        send_with_replies(email_request(), **replies)
+    assert type(raised.value) is Transient
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "550 relay not permitted",
+        "550 5.7.1 Unable to relay",
+        "550 Sender verify failed",
+        "550 Unauthenticated senders not allowed",
+        "550 SMTP AUTH is required for message submission on port 587",
+        "550 Mailing to remote domains not supported",
+        "550 Delivery is not allowed to this address",
+        "550 Domain shop.example has exceeded the max emails per hour",
+        "551 User not local",
+        "552 Too many recipients",
+        "553 sorry, that domain isn't in my list of allowed rcpthosts (#5.7.1)",
+    ],
+)
+def test_server_that_accepts_only_the_shop_address_is_a_failure_of_the_service(reply: str) -> None:
+    with pytest.raises(Transient):
+        send_with_replies(email_request(), **{"ada@example.com": reply})
+
+
+@pytest.mark.parametrize("command", ["MAIL", "RCPT"])
+@pytest.mark.parametrize("reply", ["421 too many messages", "452 4.5.3 too many messages", "550 no more", DROP])
+def test_limit_per_connection_delays_no_email(command: str, reply: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(smtp_client, "KEEP_IDLE_S", 3600.0)
+    with smtp_server() as smtp, closing(notifier(smtp)) as mail:
+        smtp.emails_per_connection = 5
+        smtp.replies_after_limit = {command: reply}
+        sent = [mail.notify(email_request(key=f"o-{number}")) for number in range(11)]
+        assert sent == [CustomerNotified(message_id=message["Message-ID"]) for message in smtp.messages]
+        assert len(smtp.ehlo_hostnames) == 3
+
+
+@pytest.mark.parametrize(
+    ("command", "reply", "error", "connections"),
+    [
+        ("MAIL", "421 closing", RateLimited, 2),
+        ("RCPT", "550 relay not permitted", Transient, 2),
+        ("DATA", "452 4.3.1 no space", Transient, 1),
+        ("DATA", DROP, OutcomeUnknown, 1),
+    ],
+)
+def test_reused_session_is_replaced_once_and_never_after_the_body(
+    command: str, reply: str, error: type[Exception], connections: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(smtp_client, "KEEP_IDLE_S", 3600.0)
+    with smtp_server() as smtp, closing(notifier(smtp)) as mail:
+        mail.notify(email_request())
+        smtp.replies[command] = reply
+        with pytest.raises(Transient) as raised:
+            mail.notify(email_request())
+        assert (type(raised.value), len(smtp.ehlo_hostnames), len(smtp.messages)) == (error, connections, 1)
+
+
 def test_error_quotes_the_reply_without_the_customer_address() -> None:
     with pytest.raises(Transient, match=r"554 \u2039not verified: \(customer\)\u203a$"):
         send_with_replies(email_request(), DATA="554 not verified: Ada@example.com")
