@@ -3,7 +3,7 @@
 The checks report these conditions:
 
 - Submitted orders have waited too long in the transactional outbox table.
-- The processing of incoming webhooks is pending or has failed.
+- Incoming webhooks have waited too long, or their processing has failed.
 - Deliveries of outgoing webhooks to an endpoint are delayed, or the endpoint returned HTTP 410 (Gone).
 - A subscription's handler fails, or its consumer is behind.
 """
@@ -20,6 +20,7 @@ from orderwright.application.queries.display_formatting import format_duration
 from orderwright.domain.event_summary_formatting import format_count
 
 MAX_OUTBOX_WAIT = timedelta(minutes=1)
+MAX_INBOX_WAIT = timedelta(minutes=1)
 MAX_ENDPOINT_LAG_S = 300.0
 
 
@@ -45,8 +46,9 @@ def incoming_webhooks(stats: WebhookCounts) -> Iterator[Finding]:
         yield Finding.warn("provider events", why, fix="check the worker's log and the payment provider's API key")
     if stats.newest is None:
         return
-    if stats.waiting:
-        why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
+    if stats.oldest_wait > MAX_INBOX_WAIT:
+        why = f"unprocessed webhooks: {stats.waiting}; the oldest has waited {stats.oldest_wait.total_seconds():.0f} s"
+        why += f": {stats.error}" if stats.error else ""
         fix = "make sure that `orderwright web --serve webhooks` is running, and check its log"
         yield Finding.warn("hints", why, fix=fix)
     elif stats.abandoned:

@@ -131,7 +131,7 @@ groups:
           summary: "The metrics process at {{ $labels.instance }} cannot read the outbox"
           runbook: docs/operations/runbook.md#orderwrightoutboxunreadable
       - alert: OrderwrightIncomingWebhooksDelayed
-        expr: max(orderwright_incoming_webhook_lag_seconds) > 600
+        expr: max(orderwright_incoming_webhook_lag_seconds) > 60
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -40,7 +40,7 @@ SCENARIOS = [
     ({"outbox_up": 1, "outbox_lag_seconds": 1}, None),
     ({"outbox_up": 1, "outbox_lag_seconds": 90}, "OutboxDelayed"),
     ({"outbox_up": 0}, "OutboxUnreadable"),
-    ({"incoming_webhook_lag_seconds": 900}, "IncomingWebhooksDelayed"),
+    ({"incoming_webhook_lag_seconds": 70}, "IncomingWebhooksDelayed"),
     (UNDELIVERED, "OutgoingWebhooksDelayed"),
     ({**UNDELIVERED, 'outgoing_webhook_enabled{endpoint_id="1"}': 0}, "WebhookEndpointDisabled"),
     ({'shop_lag_seconds{shop="main"}': 30, 'shop_failing{shop="main"}': 0}, None),
