@@ -2,18 +2,20 @@
 
 This module is the only place that schedules automatic job retries. The database stores each job's attempt count. The
 delay between attempts grows exponentially and is randomized (full jitter), so jobs that fail together are not retried
-together. If an external service sends a Retry-After value, the job waits at least that long.
+together. If an external service sends a Retry-After value, the job waits that long, but at most five minutes. A service
+that still needs a longer pause says so again, and a circuit breaker can then hold all of its calls.
 
 A failure does not count toward the job's retry limit in these cases:
 
 - The service was unreachable.
 - The worker lacks the code of the custom step.
 - The service rejected the call because of a rate limit or insufficient funds.
+- The service asked for a longer delay than the job waits. This ends at the retry deadline.
 - The worker is already retrying too many calls to the service, and therefore postpones this retry.
 - The failure counts against the service (see `application/breakers`), and the breaker is not closed or the job has no
   attempt left. With a closed breaker, this ends at the retry deadline or at an attempt limit that the operator has set.
 
-In the last two cases, a job's first failure still counts, because it records since when the job has been failing.
+In the last three cases, a job's first failure still counts, because it records since when the job has been failing.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,7 +25,6 @@ from pathlib import PurePath
 from traceback import walk_tb
 
 from orderwright.application.breakers.model import Breaker
-from orderwright.application.concurrency.retry_after import MAX_RETRY_AFTER_S
 from orderwright.domain import errors
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Job, Step
@@ -36,6 +37,7 @@ REASON_LIMIT = 500
 _MAX_FRAMES = 5
 _ORIGIN_PREFIX = " (raised at "
 MIN_DELAY_S = 0.05
+MAX_REQUESTED_DELAY_S = 300.0
 MISSING_STEP_DELAY_S = 5.0  # average delay until any worker, with or without the step, can claim the job again
 
 
@@ -87,8 +89,9 @@ class RetryPolicy:
     def wait(self, attempts: int, random: Callable[[], float], at_least_s: float | None = None) -> timedelta:
         """Return the delay after `attempts` tries. `random` returns a value in [0, 1)."""
         ceiling = min(self.cap_s, self.base_s * 2 ** min(attempts, 30))
-        floor = min(max(at_least_s or 0.0, MIN_DELAY_S), MAX_RETRY_AFTER_S)
-        return timedelta(seconds=floor + ceiling * random())
+        backoff = ceiling * random()
+        requested = min((at_least_s or 0.0) + backoff, MAX_REQUESTED_DELAY_S)
+        return timedelta(seconds=max(requested, MIN_DELAY_S + backoff))
 
     def is_exhausted(self, job: Job, now: datetime) -> bool:
         """Return whether the job has exhausted its attempts or passed its deadline."""
@@ -180,7 +183,10 @@ class RetryDecider:
     def _retry(self, error: Exception, job: Job, *, counts: bool) -> Retry:
         policy, dependency = self.retries.of(job.key.step), dependency_of(job)
         attempts = min(job.attempts, 4) if isinstance(error, errors.Unavailable) else job.attempts
-        wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
+        requested_s = getattr(error, "retry_after_s", None) or 0.0
+        wait = policy.wait(attempts, self.random, requested_s)
+        if requested_s > MAX_REQUESTED_DELAY_S:
+            counts = False
         if dependency and not self.breaker(dependency).is_limited() and not self.may_retry(dependency):
             counts = False
             wait = max(wait, timedelta(seconds=min(policy.cap_s, OVER_BUDGET_DELAY_S) * (0.5 + self.random() / 2)))

@@ -43,7 +43,7 @@ def test_forced_open_breaker_blocks_calls_until_set_to_auto(
 def test_the_advice_of_doctor_ends_a_pause_that_the_service_requested(program, simulator, database, tmp_path):
     def postponed():
         with psycopg.connect(database) as connection:
-            return connection.execute("SELECT FROM step_runs WHERE due_at > now() + '23 h' AND step = 'risk'").rowcount
+            return connection.execute("SELECT FROM step_runs WHERE due_at > now() + '3 min' AND step = 'risk'").rowcount
 
     def report():
         return {finding["check"]: finding for finding in program.call("doctor", "--json").json()}

@@ -8,6 +8,7 @@ import pytest
 
 from orderwright.application.api import submission
 from orderwright.application.concurrency import retry_after
+from orderwright.application.engine.retry import MAX_REQUESTED_DELAY_S
 from orderwright.application.files import json_stream_splitter, secret_files, text_files
 from orderwright.application.submission import parse, schema, validation_errors
 from orderwright.entrypoints.web import server
@@ -49,7 +50,7 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
         ("Wake-up message", [wakeups.MAX_BYTES, wakeups.MAX_ORDERS]),
         ("Broker message", [BrokerSettings(url="memory://").body_limit]),
         ("Service response", [connection.MAX_HEADER_BYTES, connection.MAX_BODY_BYTES]),
-        ("Service's `Retry-After`", [int(retry_after.MAX_RETRY_AFTER_S)]),
+        ("Service's `Retry-After`", [int(retry_after.MAX_RETRY_AFTER_S), int(MAX_REQUESTED_DELAY_S)]),
         ("Secret file", [secret_files.MAX_SECRET_BYTES]),
         ("Order or stock file", [json_stream_splitter.MAX_LINE_BYTES]),
         ("CSV line", [text_files.MAX_LINE_LENGTH]),

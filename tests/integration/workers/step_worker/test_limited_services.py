@@ -132,11 +132,11 @@ def test_failure_under_configured_rate_limit_uses_an_attempt(shop: PostgresPipel
 def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
-    shop.world.faults[outside.AssessRisk] = [RateLimited("429", retry_after_s=600.0)]
+    shop.world.faults[outside.AssessRisk] = [RateLimited("429", retry_after_s=86_400.0)]
     shop.wake(worker, "o1")
     drive(shop, lambda: rows(shop, Step.RISK) == [("ready", 0, None)] and bool(shop.world.calls))
     [row] = shop.store.runs()
-    assert row.due_at - shop.store.now() > timedelta(seconds=500)
+    assert timedelta(seconds=200) < row.due_at - shop.store.now() <= timedelta(minutes=5)
 
 
 def test_retries_over_budget_use_no_attempts(shop: PostgresPipeline) -> None:

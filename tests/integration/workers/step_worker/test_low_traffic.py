@@ -6,7 +6,7 @@ Real worker loops and breakers run with the default retry settings on a fake clo
 import pytest
 
 from orderwright.domain import outside
-from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
+from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from tests.integration.workers.step_worker.low_traffic_shop import BUSY, LowTrafficShop
 
 ERRORS = [BUSY, Unavailable("connection refused"), OutcomeUnknown("timed out"), ConnectionError("in a custom adapter")]
@@ -37,7 +37,7 @@ def test_a_single_order_continues_after_an_outage_with_a_restart(request_type, e
 
 
 def test_an_order_becomes_a_dead_letter_after_a_success_on_a_worker_that_has_since_stopped():
-    shop = LowTrafficShop(error=Transient("status 503", retry_after_s=600))
+    shop = LowTrafficShop(error=Transient("status 503", retry_after_s=300))
     shop.run(minutes=120, tick_s=600)
     shop.place("o2")
     shop.run(minutes=0.2, tick_s=1)
@@ -45,6 +45,36 @@ def test_an_order_becomes_a_dead_letter_after_a_success_on_a_worker_that_has_sin
     shop.restart()
     shop.run(minutes=60, tick_s=60)
     assert shop.dead() == {"o1"}
+
+
+def test_one_rate_limit_response_delays_its_job_by_at_most_five_minutes():
+    shop = LowTrafficShop(outside.AuthorizePayment, RateLimited("status 429", retry_after_s=86_400))
+    shop.run(minutes=1)
+    assert shop.world.failures == 1
+    shop.world.failing = set()
+    shop.run(minutes=5)
+    assert list(shop.world.captures().values()) == [1]
+
+
+@pytest.mark.parametrize(
+    ("request_type", "kind", "hours"),
+    [
+        (outside.AssessRisk, RateLimited, 50),
+        (outside.AuthorizePayment, RateLimited, 20),  # a payment is not sent after its idempotency key may have expired
+        (outside.AuthorizePayment, Transient, 20),
+    ],
+)
+@pytest.mark.parametrize("failing", [{"o1"}, {"o1", "o2"}])
+def test_a_lasting_retry_after_creates_no_early_dead_letter(request_type, kind, hours, failing):
+    shop = LowTrafficShop(request_type, kind("later", retry_after_s=3600))
+    shop.world.failing = failing
+    shop.place("o2")
+    shop.run(minutes=hours * 60, tick_s=300)
+    assert shop.dead() == set()
+    assert shop.world.failures >= hours
+    shop.world.failing = set()
+    shop.run(minutes=90, tick_s=60)
+    assert list(shop.world.captures().values()) == [1, 1]
 
 
 def test_a_success_during_the_last_failing_call_does_not_end_the_retries():

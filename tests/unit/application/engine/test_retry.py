@@ -90,9 +90,22 @@ def test_backoff_uses_full_jitter(attempts: int, jitter: float) -> None:
 
 
 @given(attempts=st.integers(1, 4), jitter=st.floats(0, 1, exclude_max=True), retry_after=st.floats(0, 10_000))
-def test_retry_after_is_the_minimum_delay(attempts: int, jitter: float, retry_after: float) -> None:
+def test_retry_after_is_the_minimum_delay_up_to_five_minutes(attempts: int, jitter: float, retry_after: float) -> None:
     decision = expect_retry(Transient("x", retry_after_s=retry_after), attempts, lambda: jitter)
-    assert decision.due_in >= timedelta(seconds=retry_after)
+    assert timedelta(seconds=min(retry_after, 300)) <= decision.due_in <= timedelta(minutes=5)
+
+
+@pytest.mark.parametrize("kind", [RateLimited, Transient, OutcomeUnknown])
+def test_a_retry_before_the_requested_time_uses_no_attempt(kind: type[Transient]) -> None:
+    decision = decider().decide(kind("later", retry_after_s=86_400), make_run(4, since=NOON), NOON)
+    assert isinstance(decision, Retry)
+    assert (decision.due_in, decision.keep_attempt) == (timedelta(minutes=5), False)
+
+
+def test_a_long_retry_after_ends_at_the_retry_deadline_unless_it_is_a_rate_limit() -> None:
+    job = make_run(2, since=NOON - timedelta(days=2))
+    assert isinstance(decider().decide(Transient("later", retry_after_s=3600), job, NOON), GiveUp)
+    assert isinstance(decider().decide(RateLimited("later", retry_after_s=3600), job, NOON), Retry)
 
 
 @pytest.mark.parametrize("retry_after", [inf, 1e300, -5.0])
