@@ -1,6 +1,7 @@
 """A worker process against an SMTP server that is slow, over quota, or does not confirm emails."""
 
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 import pytest
 
@@ -51,6 +52,15 @@ def test_failed_email_is_shown_in_the_timeline(reply, attempts, shown, tmp_path,
         await_that(lambda: attempts == 1 or "notify" in program.call("dlq", "list", "--json").out)
         await_that(lambda: shown in program.call("orders", "show", "A-0", "--all").out)
         assert len(mail.ehlo_hostnames) == attempts
+
+
+def test_wrong_domains_are_recorded_and_not_retried(tmp_path, database):
+    replies = {"ada@example.com": "550 Unrouteable address"}
+    with smtp_server(replies) as mail, sending_confirmations(tmp_path, database, mail, orders=2) as program:
+        for order_id in ("A-0", "A-1"):
+            show = partial(program.call, "orders", "show", order_id, "--all")
+            await_that(lambda show=show: "email not sent (smtp_550)" in show().out)
+        assert (len(mail.ehlo_hostnames), mail.messages) == (2, [])
 
 
 def test_slow_server_gets_one_copy_of_each_email_over_two_connections(tmp_path, database):
