@@ -26,8 +26,6 @@ MAX_IDLE_CONNECTIONS = 16
 class HttpTransport:
     """Reuses connections and follows no redirects.
 
-    The transport retries after status 429, because a rate-limited request has had no effect.
-
     A server or proxy may close an idle connection just as a request is sent on it, and the client cannot tell whether
     that request took effect. An idempotent request is therefore sent once more, on a new connection. Any other request
     always uses a new connection and is never repeated.
@@ -53,12 +51,10 @@ class HttpTransport:
     def call(self, operation: Operation, request: Request, key: str, timeout: float) -> object:
         if len(request.body) > MAX_REQUEST_BYTES:
             raise CommandRefused(f"the request is larger than {MAX_REQUEST_BYTES:,} bytes; split it into smaller ones")
-        deadline = time.monotonic() + timeout
-        while (response := self._send(operation, request, key, deadline)).status == 429:
+        response = self._send(operation, request, key, time.monotonic() + timeout)
+        if response.status == 429:
             delay = max(1.0, parse_retry_after(response.headers.get("Retry-After", "")) or 0.0)
-            if time.monotonic() + delay >= deadline:
-                raise RateLimited("the API token has reached its rate limit; try again later", retry_after_s=delay)
-            time.sleep(delay)
+            raise RateLimited("the API token has reached its rate limit; try again later", retry_after_s=delay)
         return self._result(operation, response)
 
     def close(self, timeout: float) -> None:

@@ -1,5 +1,6 @@
 """Status codes, tokens, limits and errors of the HTTP API."""
 
+import asyncio
 import inspect
 import json
 import re
@@ -11,7 +12,7 @@ import psycopg
 import pytest
 from typer.testing import CliRunner
 
-from orderwright import Client, commands
+from orderwright import AsyncClient, Client, commands
 from orderwright.application.api.commands import operation_name
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.scopes import Scope
@@ -139,9 +140,47 @@ def test_each_token_has_its_own_rate_limit(database, monkeypatch):
         assert responses[2].headers["Retry-After"] == "1"
         assert api.send("GET", "/stock", token=api.tokens.create("other", ["read"], actor="test")).status == 200
         fake_time = SimpleNamespace(monotonic=lambda: now[0], sleep=lambda seconds: now.insert(0, now[0] + seconds))
-        monkeypatch.setattr("orderwright.entrypoints.client.http_transport.time", fake_time)
+        monkeypatch.setattr("orderwright.entrypoints.client.client.time", fake_time)
         assert client.get_stock("cup").available == 0
         assert now[0] == 1, "the client waited for Retry-After"
+
+
+def test_reads_and_commands_have_separate_rate_limits(database, monkeypatch):
+    monkeypatch.setattr("orderwright.entrypoints.web.api.app.RateLimit", partial(RateLimit, clock=lambda: 0.0))
+    with api_server(database, api_rate_limit=2) as api:
+        reads = [api.send(method, "/orders/o1").status for method in ("GET", "HEAD", "GET", "HEAD")]
+        assert reads == [404, 404, 429, 429]
+        submissions = [api.send("POST", "/orders", json=document(order_id=f"o{n}")).status for n in range(3)]
+        assert submissions == [201, 201, 429]
+
+
+def test_rate_limited_waiters_leave_the_async_client_its_threads_for_submissions(database, monkeypatch):
+    monkeypatch.setattr("orderwright.entrypoints.web.api.app.RateLimit", partial(RateLimit, clock=lambda: 0.0))
+    monkeypatch.setattr("orderwright.entrypoints.client.async_client.THREADS", 1)
+
+    async def check_out(api):
+        async with await AsyncClient.connect(api.url, token=api.token, timeout=20) as client:
+            waiters = [asyncio.create_task(client.wait_for("o1", "authorized", timeout=600)) for _ in range(3)]
+            await asyncio.sleep(0)  # each waiter queues its first poll before the submission
+            await client.submit(document(order_id="o1"))
+            assert not any(waiter.done() for waiter in waiters)
+            for waiter in waiters:
+                waiter.cancel()
+
+    with api_server(database, api_rate_limit=1) as api:
+        asyncio.run(check_out(api))
+
+
+def test_a_rate_limited_waiter_polls_again_after_the_requested_time(database, monkeypatch):
+    now = [0.0]
+    monkeypatch.setattr("orderwright.entrypoints.web.api.app.RateLimit", partial(RateLimit, clock=lambda: now[0]))
+    fake_time = SimpleNamespace(monotonic=lambda: now[0], sleep=lambda seconds: now.insert(0, now[0] + seconds))
+    monkeypatch.setattr("orderwright.entrypoints.client.client.time", fake_time)
+    with api_server(database, api_rate_limit=1) as api, Client.connect(api.url, token=api.token) as client:
+        assert api.send("GET", "/stock").status == 200
+        client.submit(document(order_id="o1"))
+        assert client.wait_for("o1", "placed").order_id == "o1"
+        assert now == [1, 0]
 
 
 def test_an_edit_needs_the_payments_scope_only_for_a_second_payment(api):
