@@ -11,6 +11,7 @@ are the longest, and have two rounds. They store label files, and a further case
 Meanwhile, the empty installation of `benchmarks.idle` runs. Its counts, the provider requests of
 `benchmarks.waiting`, the work per order of `benchmarks.counts` and the statements of `benchmarks.replay` do not depend
 on the speed of the machine. Neither do the round trips of `benchmarks.remote_replay` and `benchmarks.doctor`.
+`benchmarks.checkout_wait.counts` guards a checkout's place beside a file, and the statements per callback.
 """
 
 import argparse
@@ -25,6 +26,7 @@ import psycopg
 
 from benchmarks import checkout, counts, growth, idle, waiting
 from benchmarks.backorders import measure_backorders
+from benchmarks.checkout_wait import counts as checkout_wait_counts
 from benchmarks.custom_steps import measure_steps
 from benchmarks.doctor import doctor_round_trips
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
@@ -149,6 +151,11 @@ def order_counts() -> list[Ratio]:
     return [Ratio(name=name, value=measured[name], bound=bound) for name, bound in counts.BOUNDS.items()]
 
 
+def checkout_and_callback_counts() -> list[Ratio]:
+    measured = checkout_wait_counts.measure()
+    return [Ratio(name=name, value=measured[name], bound=bound) for name, bound in checkout_wait_counts.BOUNDS.items()]
+
+
 def replay_counts() -> list[Ratio]:
     """A query for each `batch.get` would add hundreds of statements per 1,000 events."""
     results = []
@@ -183,6 +190,7 @@ def main() -> None:
         results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *idle_results.result()]
     results += waiting_counts()
     results += order_counts()
+    results += checkout_and_callback_counts()
     results += replay_counts()
     results += round_trip_counts()
     for ratio in results:

@@ -176,7 +176,7 @@ async def send_all(port: int, requests: Sequence[bytes], case: Case, times: dict
                 await asyncio.sleep(wait_s)
             while True:
                 sent, connection = time.monotonic(), connection or await asyncio.open_connection("127.0.0.1", port)
-                status, retry_after_s = await _exchange(*connection, request)
+                status, retry_after_s = await exchange(*connection, request)
                 times[status].append((time.monotonic() - sent) * 1000)
                 if status in {200, 201}:
                     break
@@ -190,7 +190,7 @@ async def send_all(port: int, requests: Sequence[bytes], case: Case, times: dict
     await asyncio.gather(*(client() for _ in range(case.clients)))
 
 
-async def _exchange(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> tuple[int, int]:
+async def exchange(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> tuple[int, int]:
     """Return the status and the seconds to wait. The status is 0 if the server closed the connection."""
     writer.write(request)
     try:

@@ -71,7 +71,7 @@ def compare(
 
 def measure(operation: Query, *, dsn: str, count_calls: bool) -> None:
     """Run the operation once, and print either its counts or its times as JSON. Counting would distort the times."""
-    print(json.dumps(_counts(operation) if count_calls else _times(operation, postmaster_of(dsn))))
+    print(json.dumps(count_work(operation) if count_calls else _times(operation, postmaster_of(dsn))))
 
 
 def _times(operation: Query, postmaster: int) -> dict[str, float]:
@@ -80,7 +80,7 @@ def _times(operation: Query, postmaster: int) -> dict[str, float]:
     return {"CPU ms": cpu_s * 1000, "elapsed ms": (time.monotonic() - started) * 1000}
 
 
-def _counts(operation: Query) -> dict[str, float]:
+def count_work(operation: Query) -> dict[str, float]:
     calls = Counter[str]()
 
     def record(frame: FrameType, _event: str, _argument: object) -> None:

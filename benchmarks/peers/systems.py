@@ -8,12 +8,13 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, LiteralString
 from urllib.parse import quote
 from uuid import uuid4
 
+import orjson
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
@@ -42,7 +43,7 @@ class Workload:
 
     - `counts_statements`: whether PostgreSQL loads `pg_stat_statements`.
     - `redelivery_s`: if set, it replaces the time after which a system takes over a dead worker's jobs.
-    - `entrance` and `rabbitmq` apply only to Orderwright.
+    - `entrance` and `rabbitmq` apply only to Orderwright. Without an entrance, the caller connects its own client.
     """
 
     clients: int = 1
@@ -50,7 +51,7 @@ class Workload:
     orders: int = 1200
     counts_statements: bool = False
     redelivery_s: int | None = None
-    entrance: Entrance = "database"
+    entrance: Entrance | None = "database"
     rabbitmq: bool = False
 
     @property
@@ -93,14 +94,21 @@ class System(ABC):
 
     def submit(self, orders: int, *, clients: int = 1) -> float:
         """Submit the next orders, one per call, and return the Unix time at which the client began."""
+        return self.send(self.next_numbers(orders), clients)
+
+    def next_numbers(self, orders: int) -> range:
+        """Return the numbers of the next orders, which the caller must submit."""
         numbers = range(self.submitted, self.submitted + orders)
         self.submitted += orders
-        return self._send(numbers, clients)
+        return numbers
+
+    def finished(self) -> int:
+        return int(self.value(FINISHED_ORDERS))
 
     def wait_until_finished(self) -> None:
         await_that(
-            lambda: self.value(FINISHED_ORDERS) >= self.submitted,
-            lambda: f"{self.value(FINISHED_ORDERS)} of {self.submitted} orders are finished",
+            lambda: self.finished() >= self.submitted,
+            lambda: f"{self.finished()} of {self.submitted} orders are finished",
             within_s=TIMEOUT_S,
             interval_s=0.5,
         )
@@ -120,7 +128,12 @@ class System(ABC):
     def start_workers(self) -> None: ...
 
     @abstractmethod
-    def _send(self, numbers: range, clients: int) -> float: ...
+    def send(self, numbers: range, clients: int) -> float:
+        """Submit these orders, one per call, and return the Unix time at which the client began."""
+
+    @abstractmethod
+    def submit_file(self, numbers: range) -> None:
+        """Submit these orders in batches, from a new process. Of the peers, only PGQueuer implements this."""
 
 
 class OrderwrightSystem(System):
@@ -128,10 +141,10 @@ class OrderwrightSystem(System):
 
     STORED_LABELS = "SELECT count(*) FROM label_documents WHERE length(ciphertext) >= %s"
 
-    def __init__(self, pipeline: Pipeline, entrance: Entrance, stack: ExitStack) -> None:
+    def __init__(self, pipeline: Pipeline, entrance: Entrance | None, stack: ExitStack) -> None:
         super().__init__(pipeline.dsn, pipeline.simulator, stack)
         self.pipeline = pipeline
-        self._submit = stack.enter_context(open_entrance(entrance, pipeline))
+        self._submit = stack.enter_context(open_entrance(entrance, pipeline)) if entrance else None
 
     def pids(self) -> list[int]:
         return [pid for role in ("worker", "relay", "projector") for pid in self.pipeline.pids(role)]
@@ -143,10 +156,17 @@ class OrderwrightSystem(System):
         for _ in range(WORKERS):
             self.pipeline.add_worker()
 
-    def _send(self, numbers: range, clients: int) -> float:
+    def send(self, numbers: range, clients: int) -> float:
+        submit = self._submit
+        assert submit, "the workload has no entrance"
         started_at = time.time()
-        submit_all(lambda number: self._submit(_submission(number)), numbers, clients)
+        submit_all(lambda number: submit(submission(number)), numbers, clients)
         return started_at
+
+    def submit_file(self, numbers: range) -> None:
+        file = self.simulator.folder / f"orders-{numbers.start}.jsonl"
+        file.write_bytes(b"".join(orjson.dumps(submission(number)) + b"\n" for number in numbers))
+        self.pipeline.cli("submit", str(file))
 
 
 class PeerSystem(System):
@@ -173,6 +193,7 @@ class PeerSystem(System):
             self._environment[server.variable] = server.address
         if workload.redelivery_s:
             self._environment["REDELIVERY_S"] = str(workload.redelivery_s)
+        self._module = peer.send.split()[0]
         self._server = server
         self._stack = stack
         self._work = peer.work.format(concurrency=concurrency)
@@ -192,28 +213,36 @@ class PeerSystem(System):
             environment = self._environment | {"WORKER_NAME": f"worker-{number}"}
             self._workers.append(self._stack.enter_context(peer_process(self._work, environment)).pid)
 
-    def _send(self, numbers: range, clients: int) -> float:
+    def send(self, numbers: range, clients: int) -> float:
         assert self._client.stdout is not None
         print(numbers.start, numbers.stop, clients, file=self._client.stdin, flush=True)
         return float(self._client.stdout.readline())
 
+    def submit_file(self, numbers: range) -> None:
+        command = [str(peer_python()), "-m", self._module, "send_file", str(numbers.start), str(numbers.stop)]
+        subprocess.run(command, env=self._environment, cwd=ROOT, check=True)
+
 
 @contextmanager
 def start_orderwright(
-    workload: Workload, *, environment: Mapping[str, str] | None = None
+    workload: Workload,
+    *,
+    environment: Mapping[str, str] | None = None,
+    **changes: Any,  # noqa: ANN401 - fields of any type
 ) -> Iterator[OrderwrightSystem]:
+    """Start a deployment for the workload. `changes` replaces fields of its `Deployment`."""
     variables = {"ORDERWRIGHT_API_RATE_LIMIT": "1000000", **(environment or {})}
     if workload.redelivery_s:
         variables["ORDERWRIGHT_LEASE_S"] = str(workload.redelivery_s)
     deployment = Deployment(
         orders=workload.orders,
         latency_ms=workload.latency_ms,
-        processes=(*PROCESSES, *ROLES[workload.entrance]),
+        processes=(*PROCESSES, *ROLES[workload.entrance]) if workload.entrance else PROCESSES,
         environment=variables,
         rabbitmq=workload.rabbitmq,
         postgres_settings=workload.postgres_settings,
     )
-    with deploy(deployment) as pipeline, ExitStack() as stack:
+    with deploy(replace(deployment, **changes)) as pipeline, ExitStack() as stack:
         stock = pipeline.simulator.folder / "peer-stock.csv"
         stock.write_text("warehouse,sku,quantity\n" + "".join(f"MAIN,SKU{n},1000000\n" for n in range(SKUS)))
         pipeline.cli("stock", "receive", "--file", str(stock), "--delivery", "peers")
@@ -255,7 +284,7 @@ def peer_process(command: str, environment: Mapping[str, str]) -> Iterator[subpr
         process.communicate()
 
 
-def _submission(number: int) -> dict[str, object]:
+def submission(number: int) -> dict[str, object]:
     order = make_order(number)
     return {
         **{name: order[name] for name in ("order_id", "customer_id", "ship_to")},
