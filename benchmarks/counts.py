@@ -8,6 +8,8 @@ counts exclude the HTTP API, the broker, the call pools, the relay and the proje
   their counts depend on the version of Python.
 - Statements: the statements that psycopg's cursors execute.
 - Commits: all writing transactions, including claims.
+
+`benchmarks.stepped_commands` counts the statements of shipments and stock commands, on a database of its own.
 """
 
 import argparse
@@ -30,6 +32,10 @@ BOUNDS = {
     "full batch: Python calls per order": 2570,
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,
+    "tracking file: statements per row": 0.2,
+    "API: statements per shipment": 10,
+    "API: statements per receipt": 14.1,
+    "API: statements per count": 17.1,
 }
 # Modules keep references to `time.monotonic`, so the replacement must precede their import.
 LAUNCHER = """
@@ -41,19 +47,23 @@ def advance_clock(seconds):
     global clock_s
     clock_s += seconds
 
-from benchmarks.stepped_worker import main
+from benchmarks.{module} import main
 main(advance_clock)
 """
 
 
 def measure(python: Path = Path(sys.executable)) -> dict[str, float]:
     """Return the counts of the Orderwright that is installed for this interpreter."""
+    return _run(python, "stepped_worker") | _run(python, "stepped_commands")
+
+
+def _run(python: Path, module: str) -> dict[str, float]:
     with (
         tempfile.TemporaryDirectory(prefix="ow-bench-") as directory,
         EmbeddedPostgres(Path(directory)) as server,
         _simulator(0) as gateway_url,
     ):
-        command = [str(python), "-c", LAUNCHER, server.dsn, gateway_url]
+        command = [str(python), "-c", LAUNCHER.format(module=module), server.dsn, gateway_url]
         output = subprocess.check_output(command, cwd=Path(__file__).parents[1], timeout=TIMEOUT_S)
     return dict(json.loads(output))
 
@@ -66,10 +76,10 @@ def main() -> None:
     parser.add_argument("--compare", type=Path, metavar="EXECUTABLE", help="another checkout's `orderwright` command")
     options = parser.parse_args()
     counts = measure()
-    other = measure(options.compare.absolute().with_name("python")) if options.compare else None
+    other = _run(options.compare.absolute().with_name("python"), "stepped_worker") if options.compare else {}
     print(f"{'':36}{'count':>10}{'at most':>10}" + (f"{'other':>10}{'ratio':>8}" if other else ""))
     for name, bound in BOUNDS.items():
-        comparison = f"{other[name]:>10g}{counts[name] / other[name]:>8.2f}" if other else ""
+        comparison = f"{other[name]:>10g}{counts[name] / other[name]:>8.2f}" if name in other else ""
         print(f"{name:36}{counts[name]:>10g}{bound:>10g}{comparison}  {'ok' if counts[name] <= bound else 'TOO HIGH'}")
     sys.exit(any(counts[name] > bound for name, bound in BOUNDS.items()))
 

@@ -51,10 +51,10 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
         return sha256(json.encode([context.actor, operation.name, request.parameters, spelling])).digest()
 
     store = context.backend.idempotency_keys()
-    plain, *others = stored_spellings(context.key)
-    spelling = next((other for other in others if store.contains(scoped(other))), plain)
-    key, fingerprint = scoped(spelling), _fingerprint(context, spelling, request.body)
-    first_fingerprint, first_result = store.claim(key, fingerprint)
+    spellings = stored_spellings(context.key)
+    fingerprints = {scoped(spelling): _fingerprint(context, spelling, request.body) for spelling in spellings}
+    key, first_fingerprint, first_result = store.claim(fingerprints)
+    fingerprint = fingerprints[key]
     if first_fingerprint != fingerprint:
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
     if first_result is not None:

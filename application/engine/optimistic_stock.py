@@ -15,8 +15,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from orderwright.application.engine.batch_part import Part
-from orderwright.application.engine.order_runner import AdvanceResult
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.ports.store import AppendRequest, RecordedEvent
 from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import StockAllocated, StockEvent, StockShipped
 from orderwright.domain.streams import split_fulfillment_id
@@ -42,20 +41,18 @@ def has_queue(book: StockBook, streams: Iterable[str]) -> bool:
 
 
 def rebase(
-    results: Sequence[AdvanceResult], missed: Sequence[RecordedEvent], locked: StockBook
-) -> list[AdvanceResult] | None:
-    """Apply the results' stock events to `locked`, and return the results with current expected versions.
+    requests: Sequence[AppendRequest], missed: Sequence[RecordedEvent], locked: StockBook
+) -> list[AppendRequest] | None:
+    """Apply the requests' stock events to `locked`, and return the requests with current expected versions.
 
-    `missed` has the events of `locked` that the steps did not see. If they invalidate a result, return None and leave
+    `missed` has the events of `locked` that the steps did not see. If they invalidate a request, return None and leave
     `locked` unchanged.
     """
-    order_ids = {result.append_request.lock for result in results}
+    order_ids = {request.lock for request in requests}
     if not all(_allocates_or_ships_other_order(recorded.event, order_ids) for recorded in missed):
         return None
     missed_counts = Counter(recorded.stream for recorded in missed)
-    events = [
-        (stream, event) for result in results for stream, event in result.append_request.events if stream in locked
-    ]
+    events = [(stream, event) for request in requests for stream, event in request.events if stream in locked]
     if not all(isinstance(event, StockAllocated | StockShipped) for stream, event in events if stream in missed_counts):
         return None
     savepoint = locked.savepoint()
@@ -64,7 +61,7 @@ def rebase(
     if any(locked[stream].unallocated() < 0 for stream in missed_counts):
         locked.roll_back(savepoint)
         return None
-    return [_with_later_versions(result, missed_counts) for result in results]
+    return [_with_later_versions(request, missed_counts) for request in requests]
 
 
 def _allocates_or_ships_other_order(event: StockEvent, order_ids: Container[str]) -> bool:
@@ -75,7 +72,6 @@ def _allocates_or_ships_other_order(event: StockEvent, order_ids: Container[str]
     return order_id not in order_ids
 
 
-def _with_later_versions(result: AdvanceResult, missed_counts: Mapping[str, int]) -> AdvanceResult:
-    request = result.append_request
+def _with_later_versions(request: AppendRequest, missed_counts: Mapping[str, int]) -> AppendRequest:
     expected = {stream: version + missed_counts.get(stream, 0) for stream, version in request.expected.items()}
-    return replace(result, append_request=replace(request, expected=expected))
+    return replace(request, expected=expected)

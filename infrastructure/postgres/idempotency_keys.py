@@ -1,6 +1,8 @@
 """Stores the results of recent API requests by idempotency key, so that a retry returns the original result."""
 
-from orderwright.infrastructure.postgres.database import Database
+from collections.abc import Mapping
+
+from orderwright.infrastructure.postgres.database import Database, column_arrays
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("idempotency_keys")
@@ -12,14 +14,10 @@ class PostgresIdempotencyKeys:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    def contains(self, key: bytes) -> bool:
-        return bool(self._database.rows(_SQL["contains"], {"key": key}))
-
-    def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
-        with self._database.connection() as connection:
-            connection.execute(_SQL["delete_expired"])
-            [(stored, result)] = connection.execute(_SQL["claim"], {"key": key, "fingerprint": fingerprint})
-        return stored, result
+    def claim(self, fingerprints: Mapping[bytes, bytes]) -> tuple[bytes, bytes, bytes | None]:
+        arguments = column_arrays(fingerprints.items(), "keys", "fingerprints")
+        [(key, fingerprint, result)] = self._database.rows(_SQL["claim"], arguments)
+        return key, fingerprint, result
 
     def complete(self, key: bytes, fingerprint: bytes, result: bytes) -> None:
         self._database.execute(_SQL["complete"], {"key": key, "fingerprint": fingerprint, "result": result})

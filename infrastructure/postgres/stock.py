@@ -11,13 +11,14 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any
 
+from psycopg import ClientCursor
 from psycopg import errors as pg
 
 from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
-from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all, transaction
+from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
 from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
@@ -94,11 +95,17 @@ class PostgresStock:
         return [stream for (stream,) in self._query_snapshots("snapshot_streams", arguments)]
 
     def _look_up(self, name: str, pairs: Collection[tuple[str, object]]) -> list[tuple[Any, ...]]:
-        """Run a query that takes one value for each of several streams."""
+        """Run a query that takes one value for each of several streams.
+
+        Statistics are stale right after a large delivery, so the query forces index scans. The two statements share one
+        round trip and its implicit transaction, which PostgreSQL allows only with client-side binding.
+        """
         arguments = column_arrays(pairs, "streams", "values")
-        with self._connection() as connection, transaction(connection):
-            connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
-            return connection.execute(_SQL[name], arguments, binary=True, prepare=False).fetchall()
+        with self._connection() as connection:
+            query = ClientCursor(connection).mogrify(_SQL["force_index_scans"] + b";\n" + _SQL[name], arguments)
+            cursor = connection.execute(query.encode(connection.info.encoding), prepare=False)
+            cursor.nextset()
+            return cursor.fetchall()
 
     def _query_snapshots(self, name: str, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
         with self._connection() as connection:

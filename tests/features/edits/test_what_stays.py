@@ -21,6 +21,7 @@ from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
 from tests.kit.clerk import Clerk
 from tests.kit.example_edits import TOKEN, edit, finish, pick_list
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
 from tests.kit.shop.bundles import CUP, SET, SHIPPING, sets, submission
 from tests.kit.shop.shop import WAREHOUSES, Shop
@@ -53,7 +54,7 @@ def batch(shop):
     shipper = BatchShipper(handler=shop.handler, actor="staff")
     [plan] = shipper.plan([Shipment(order_id="o1", parcel=1)])
     if not plan.skipped:
-        shipper.ship(plan)
+        ship_plan(shipper, plan)
         shop.work()
     return plan.skipped
 

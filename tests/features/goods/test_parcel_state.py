@@ -17,6 +17,7 @@ from orderwright.domain.process.shipping.corrections import correction_steps
 from orderwright.domain.process.shipping.parcel_state import parcel_state
 from orderwright.domain.process.shipping.printouts import export_version
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.shop.shop import Shop
 
 SWAP = c.EditOrder("o1", swap=[c.Swap(line=2, sku="tee-l")])
@@ -112,7 +113,7 @@ def test_a_parcel_that_is_unpacked_after_the_preview_does_not_ship(shop):
     [confirmed] = dashboard.plan([replace(preview.shipment, previewed=preview.digest)])
     for plan in (preview, confirmed):
         with pytest.raises(CommandRefused, match="neither printed nor scanned"):
-            dashboard.ship(plan)
+            ship_plan(dashboard, plan)
 
 
 @pytest.mark.parametrize("asks_packer", [False, True])
@@ -128,7 +129,7 @@ def test_the_row_of_an_unpacked_parcel_is_skipped_until_it_is_exported_again(por
     for old in (row(1), row(None)):
         assert "unpacked after its address was exported" in skipped(portal, old, asks_packer=asks_packer)[0]
     with pytest.raises(CommandRefused, match="unpacked after"):
-        shipper(portal).ship(planned)
+        ship_plan(shipper(portal), planned)
     assert portal.do(c.ShipParcel("o1", tracking="T1"), dry_run=True).applied
 
     assert export_version(portal.view("o1"), 1) == 2
@@ -156,7 +157,7 @@ def test_the_row_of_the_newest_export_ships_without_a_question(portal):
     assert "no record of" in skipped(portal, row(3))[0]
     older, newest = shipper(portal).plan([row(1), row(2)])
     assert "older export" in older.skipped
-    assert (shipper(portal).ship(newest).notice, portal.items()) == ("", [])
+    assert (ship_plan(shipper(portal), newest).notice, portal.items()) == ("", [])
     assert portal.view("o1").fulfillments[1].tracking == "T2"
     older, newest = shipper(portal).plan([row(1), row(2)])
     assert ("older export" in older.skipped, newest.result.notice) == (True, "it has already shipped")
@@ -168,7 +169,7 @@ def test_the_newest_row_does_not_answer_for_an_old_slip(portal):
     download(portal, "address")
     [plan] = shipper(portal, asks_packer=True).plan([row(2)])
     assert plan.question.steps == ("Replace the packing slip.",)
-    assert shipper(portal, asks_packer=True).ship(plan).applied
+    assert ship_plan(shipper(portal, asks_packer=True), plan).applied
 
 
 def test_a_typed_reference_needs_no_export(shop):
@@ -188,7 +189,7 @@ def test_an_export_stays_replaced_if_its_data_become_current_again(shop):
     shop.do(c.PackParcel("o1", lines={1: 2, 4: 1}))
     plans = shipper(shop).plan([row(1), row(2), row(3)])
     assert ["older export" in plan.skipped for plan in plans] == [True, True, False]
-    assert shipper(shop).ship(plans[2]).applied
+    assert ship_plan(shipper(shop), plans[2]).applied
 
 
 @pytest.mark.parametrize(
@@ -272,7 +273,7 @@ def rows(text):
 
 
 def upload(shop, *shipments):
-    results = [plan.skipped or shipper(shop).ship(plan).status for plan in shipper(shop).plan(shipments)]
+    results = [plan.skipped or ship_plan(shipper(shop), plan).status for plan in shipper(shop).plan(shipments)]
     shop.work()
     return results
 

@@ -10,6 +10,7 @@ from orderwright.application.shipping.packer_question import question_for_packer
 from orderwright.application.shipping.packing import PackParcel, ShipCheckedParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.goods.shop import POLL_INTERVAL, Carrier
 from tests.kit.shop.shop import Shop
 
@@ -68,7 +69,7 @@ def test_a_routine_day_lists_nothing(shop):
     waiting = [order_id for order_id in orders if order_id != "o4"]
     plans = shipper.plan([Shipment(order_id=name, parcel=max(shop.view(name).fulfillments)) for name in waiting])
     assert [item.shipment.order_id for item in plans if item.question] == ["o1", "o2", "o3"]
-    assert all(shipper.ship(item).applied for item in plans)
+    assert all(ship_plan(shipper, item).applied for item in plans)
     shop.work()
     shop.do(c.RefundOrder("o7", amount=500))
     shop.do(c.CreateReturn("o2", lines={1: 1}, approve=True))

@@ -40,6 +40,7 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.kit.checker.inventory import tracking_numbers_are_unique
 from tests.kit.goods import invariants
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.goods.warehouse import STEPS, Box, Warehouse
 
 PAPER_ACTIONS = {
@@ -204,7 +205,7 @@ class PaperWarehouse(Warehouse):
         for shipment, plan in zip(selected, shipper.plan(confirmed), strict=True):
             key = shipment.order_id, shipment.parcel
             try:
-                result = shipper.ship(plan)
+                result = ship_plan(shipper, plan)
             except CommandRefused as error:
                 self.log.append(f"batch skips {key} {shipment.tracking}: {error}")
                 if self._is_in_hand(shipment):
@@ -242,7 +243,7 @@ class PaperWarehouse(Warehouse):
         routes = {(box.warehouse, self.new_streets.get(box.order_id)) for box in boxes}
         shipper = BatchShipper(handler=self.shop.handler, actor="staff")
         must_ship = len(routes) == 1 and all(plan.result.applied for plan in shipper.plan(singles))
-        shipped = sum(shipper.ship(plan).applied for plan in shipper.plan(rows) if not plan.skipped)
+        shipped = sum(ship_plan(shipper, plan).applied for plan in shipper.plan(rows) if not plan.skipped)
         assert shipped == (len(boxes) if must_ship else 0), f"boxes: {shipped} of {len(boxes)} parcels shipped"
         if not must_ship:
             return False

@@ -38,6 +38,7 @@ from orderwright.domain.values import Units, by_line
 from tests.kit.goods import invariants
 from tests.kit.goods.advice import Desk
 from tests.kit.goods.backorders import Backorders
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.goods.purchase import DOWNLOAD, SHIPPING, SKUS, Edit, Line, Purchase, by_sku, ordered
 from tests.kit.goods.shop import POLL_INTERVAL, PROVIDERS, WAREHOUSES, Carrier, GoodsShop
 from tests.kit.orders import as_submission, order_document
@@ -612,7 +613,7 @@ class Warehouse:
             self.log.append(f"batch with {box}: {plan.skipped or plan.result.status}")
             if plan.result.applied:
                 self.require(invariants.of_batch_shipment(box, self.parcel(box)))
-                shipper.ship(plan)
+                ship_plan(shipper, plan)
                 box.left = True
                 box.reported = True
         self.was_disturbed = True
@@ -647,7 +648,7 @@ class Warehouse:
             result = self._execute(ShipCheckedParcel(view.order_id, parcel=number, answered=question.revision))
         else:
             [plan] = shipper.plan([Shipment(order_id=view.order_id, parcel=number, previewed=preview.digest)])
-            result = None if plan.skipped else shipper.ship(plan)
+            result = None if plan.skipped else ship_plan(shipper, plan)
         if not (result and result.applied):
             return False
         for old in old_boxes:

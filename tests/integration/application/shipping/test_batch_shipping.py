@@ -1,21 +1,26 @@
 """`orderwright parcels shipped` with several orders or a file."""
 
 import re
+from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 from typer.testing import CliRunner
 
+from orderwright.application.commands import shared_commit
+from orderwright.application.commands.result import Status
 from orderwright.application.orders.commands import CancelOrder, HoldOrder
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.shipment_csv import read_shipments
-from orderwright.commands import DismissItem
-from orderwright.domain.errors import CommandRefused
+from orderwright.commands import AdjustStock, DismissItem
+from orderwright.domain.errors import CommandRefused, StoreUnavailable, VersionConflict
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.entrypoints.cli.registry import app
 from tests.kit import stock_exports
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 
@@ -191,7 +196,98 @@ def test_a_change_between_the_plan_and_the_shipment_stops_the_parcel(shop):
     shop.handler.execute(DismissItem("less", item="check-1-1", note="repacked"), actor="test")
     for plan, reason in zip(plans, ("on hold", "was cancelled", "changed since the preview"), strict=True):
         with pytest.raises(CommandRefused, match=reason):
-            shipper.ship(plan)
+            ship_plan(shipper, plan)
+
+
+def ship_rows(shop, *order_ids, handler=None):
+    """Return the status or the refusal of each row."""
+    shipper = BatchShipper(handler=handler or shop.handler, actor="test", key="file")
+    plans = shipper.plan([Shipment(order_id=order_id) for order_id in order_ids])
+    return [getattr(outcome, "status", outcome) for outcome in shipper.ship_all(plans)]
+
+
+def before_transactions(shop, monkeypatch, *actions):
+    """Run one action before each of the next transactions. Return a list with an item per transaction of the caller."""
+    transaction = shop.handler.store.transaction
+    transactions = []
+
+    @contextmanager
+    def interrupted():
+        index = len(transactions)
+        transactions.append(index)
+        if index < len(actions):
+            with monkeypatch.context() as undisturbed:
+                undisturbed.setattr(shop.handler.store, "transaction", transaction)
+                actions[index]()
+        with transaction() as opened:
+            yield opened
+
+    monkeypatch.setattr(shop.handler.store, "transaction", interrupted)
+    return transactions
+
+
+def shipped_cups(shop):
+    rows = shop.handler.store.read({"stock-north+cup": 0})
+    return sorted(row.event.fulfillment_id[0] for row in rows if type(row.event).__name__ == "StockShipped")
+
+
+@pytest.mark.parametrize(
+    ("other_command", "shipped", "has_one_transaction"),
+    [
+        (ShipParcel("D"), "ABCD", True),
+        (ShipParcel("B"), "ABC", False),
+        (AdjustStock("north", "cup", 1, reason="found"), "ABC", False),
+        (HoldOrder("B", reason=HoldReason.OTHER), "AC", False),
+    ],
+)
+def test_a_change_just_before_the_shared_commit_affects_only_its_own_row(
+    shop, monkeypatch, other_command, shipped, has_one_transaction
+):
+    place(shop, "A", "B", "C", "D")
+    transactions = before_transactions(shop, monkeypatch, lambda: shop.handler.execute(other_command, actor="other"))
+    first, second, third = ship_rows(shop, "A", "B", "C")
+    assert (first, third) == (Status.APPLIED, Status.APPLIED)
+    assert isinstance(second, CommandRefused) == ("B" not in shipped)
+    assert (second is Status.APPLIED) == (getattr(other_command, "order_id", "") != "B")
+    assert shipped_cups(shop) == list(shipped)
+    assert (len(transactions) == 1) == has_one_transaction
+
+
+def test_a_refused_row_leaves_the_others_in_one_commit_with_their_wake_ups(shop):
+    place(shop, "A", "B", "C")
+    sent = []
+    shipper = BatchShipper(handler=replace(shop.handler, send_wakeups=sent.append), actor="test")
+    plans = shipper.plan([Shipment(order_id=order_id) for order_id in "ABC"])
+    shop.handler.execute(HoldOrder("B", reason=HoldReason.OTHER), actor="test")
+    first, second, third = shipper.ship_all(plans)
+    assert [first.effect, third.effect] == [plans[0].result.effect, plans[2].result.effect]
+    assert isinstance(second, CommandRefused)
+    assert [{order_id for _, order_id in wake_ups} for wake_ups in sent] == [{"A", "C"}]
+
+
+def test_a_row_that_always_conflicts_does_not_stop_the_file(shop, monkeypatch):
+    def conflict():
+        raise VersionConflict("order-A", expected=1, current=2)
+
+    place(shop, "A", "B")
+    monkeypatch.setattr(shared_commit, "PART_SIZE", 1)
+    adjust = AdjustStock("north", "cup", 1, reason="found")
+    before_transactions(shop, monkeypatch, lambda: shop.handler.execute(adjust, actor="other"), *[conflict] * 10)
+    first, second = ship_rows(shop, "A", "B")
+    assert (type(first), second) == (CommandRefused, Status.APPLIED)
+
+
+def test_a_file_that_an_outage_interrupted_can_run_again(shop, monkeypatch):
+    def outage():
+        raise StoreUnavailable("the database is down")
+
+    place(shop, "A", "B", "C", "D")
+    monkeypatch.setattr(shared_commit, "PART_SIZE", 2)
+    before_transactions(shop, monkeypatch, lambda: None, outage)
+    with pytest.raises(StoreUnavailable):
+        ship_rows(shop, *"ABCD")
+    assert ship_rows(shop, *"ABCD") == [Status.DUPLICATE] * 2 + [Status.APPLIED] * 2
+    assert shipped_cups(shop) == list("ABCD")
 
 
 def test_the_pick_list_marks_a_changed_parcel_and_a_batch_skips_it(shop, run, database):
@@ -227,7 +323,7 @@ def test_the_preview_counts_the_shipping_fee_once_for_two_parcels_of_an_order(sh
     plans = shipper.plan([Shipment(order_id="o1", parcel=number) for number in (2, 1)])
     effects = [plan.result.effect for plan in plans]
     assert describe_totals(effects) == ["capture EUR 44.99"]
-    assert [shipper.ship(plan).effect for plan in plans] == effects
+    assert [result.effect for result in shipper.ship_all(plans)] == effects
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from tests.kit.docs.page import Page
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.shop.connected import STAFF
 from tests.kit.web.browser import Browser
 
@@ -157,7 +158,7 @@ def test_a_tracking_file_takes_the_shops_number_unless_it_can_mean_another_order
         shipper = BatchShipper(handler=shop.runtime.handler(), actor="staff")
         [plan] = shipper.plan(read_shipments(path)[0])
         if not plan.skipped:
-            shipper.ship(plan)
+            ship_plan(shipper, plan)
         shop.settle()
         return plan.skipped or plan.shipment.order_id
 

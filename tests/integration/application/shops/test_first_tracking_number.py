@@ -9,6 +9,7 @@ from orderwright.application.shops import shipments
 from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
 from orderwright.application.shops.order_sync import SyncShopOrder
 from orderwright.commands import ShipParcel
+from tests.kit.goods.batch_shipping import ship_plan
 from tests.kit.shop.connected import STAFF
 
 PORTAL = STAFF | {"carrier_service": "manual"}
@@ -28,7 +29,7 @@ def test_a_tracking_file_replaces_the_placeholder_and_the_shop_tells_the_custome
     shipper = BatchShipper(handler=shop.runtime.handler(), actor="staff", asks_packer=True)
     rows = [Shipment(order_id=shop.id(order), tracking=f"DHL{order}", carrier="DHL") for order in orders]
     for status in ("applied", "no_change"):
-        assert [shipper.ship(plan).status for plan in shipper.plan(rows)] == [status] * 2
+        assert [ship_plan(shipper, plan).status for plan in shipper.plan(rows)] == [status] * 2
     shop.settle()
     for order in orders:
         assert shop.fake.tracking_numbers(order) == [f"DHL{order}"]

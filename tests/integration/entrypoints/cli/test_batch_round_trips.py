@@ -47,7 +47,7 @@ def run(hosted_database, *arguments):
 def test_shipping_many_parcels_takes_few_round_trips_for_each(shop, hosted_database):
     add_parcels(shop, NAMES)
     assert "100 of 100 parcels shipped" in run(hosted_database, "parcels", "shipped", *NAMES)
-    assert hosted_database.proxy.round_trips <= 1100
+    assert hosted_database.proxy.round_trips <= 300
 
 
 def test_counts_that_take_units_from_parcels_take_few_round_trips_for_each(shop, hosted_database, tmp_path):
