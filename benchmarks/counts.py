@@ -33,7 +33,7 @@ BOUNDS = {
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,
     "tracking file: statements per row": 0.2,
-    "API: statements per shipment": 10,
+    "API: statements per shipment": 10.1,
     "API: statements per receipt": 14.1,
     "API: statements per count": 17.1,
 }

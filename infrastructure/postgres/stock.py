@@ -103,7 +103,7 @@ class PostgresStock:
         arguments = column_arrays(pairs, "streams", "values")
         with self._connection() as connection:
             query = ClientCursor(connection).mogrify(_SQL["force_index_scans"] + b";\n" + _SQL[name], arguments)
-            cursor = connection.execute(query.encode(connection.info.encoding), prepare=False)
+            cursor = connection.execute(query, prepare=False)
             cursor.nextset()
             return cursor.fetchall()
 

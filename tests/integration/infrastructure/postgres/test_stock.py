@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
+from msgspec.structs import replace
 
 from orderwright.application.engine.stock_cache import FRESH_FOR, StockCache
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -38,6 +39,15 @@ def test_stock_is_read_from_events_when_the_snapshot_is_unusable(
     cache = StockCache(store.stock, store.now)
     cache.read([CUPS])
     assert cache.book([CUPS])[CUPS] == state
+
+
+@pytest.mark.parametrize("delivery", ["it's; --", '{"a",b}\\', "100%s %(streams)b", "NULL", "Größe"])
+def test_a_lookup_accepts_any_text_and_leaves_the_planner_settings_unchanged(
+    store: PostgresStore, delivery: str
+) -> None:
+    append_stock_events(store, CUPS, replace(TEN_RECEIVED, delivery=delivery))
+    assert store.stock.received([(CUPS, delivery), (CUPS, "other")]) == {(CUPS, delivery): 10}
+    assert store.pool.rows("SHOW enable_seqscan") == [("on",)]
 
 
 def test_only_events_after_the_snapshot_are_read(store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
