@@ -9,8 +9,8 @@ States:
 - Closed: workers call the service normally.
 - Open: workers make no calls. The breaker becomes half-open after a timeout, which grows until a probe succeeds.
 - Half-open: workers make a few trial calls (probes) at a time. If none succeeds, the breaker reopens.
-- Recovering: workers process the backlog at a limited rate, checkout jobs first and retries last. The breaker
-  closes when the backlog is empty.
+- Recovering: workers process the backlog at a limited rate, and waiting customers go first. The breaker closes when
+  the backlog is empty.
 
 An operator can force a breaker open or closed, either for a fixed time or indefinitely.
 
@@ -19,8 +19,8 @@ Invariants:
 - A breaker is one database row, which workers cache and update with optimistic locking. A call through a closed breaker
   needs no query.
 - A job that waits for a breaker (is *parked*) uses no attempt.
-- Until the breaker closes, jobs that have failed go last. A checkout job is exempt in the first ten seconds if a probe
-  has succeeded, so that a brief outage does not cost the first customers their stock.
+- During a recovery, a retry keeps its place. If it fails, it passes its grant to a job that has not failed, so orders
+  that always fail do not slow the others.
 - Probes take both the newest and the oldest jobs. To reach those in between, a job that fails for the first time only
   passes its turn to the next. At most 100 jobs do so before the breaker closes, which limits the cost of a real outage.
 

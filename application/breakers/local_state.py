@@ -25,6 +25,7 @@ from orderwright.application.breakers.model import Breaker, Changed, Limits, Per
 from orderwright.domain.errors import BreakerOpen
 from orderwright.domain.process.core.jobs import Job
 
+POISON_CRASH_THRESHOLD = 2  # as in claim_jobs.sql
 JobId = tuple[object, int]
 
 
@@ -168,10 +169,11 @@ class LocalBreakerState:
             return count - paid
 
     def pass_token(self) -> None:
-        """Keep a failed call's token for another job, and cancel the debt of its status lookup."""
+        """During a recovery, keep a failed call's token for another job, and cancel the debt of its status lookup."""
         with self._lock:
-            self._passed_tokens += 1
-            self.debt = max(0, self.debt - 1)
+            if self.breaker.state is State.RECOVERING:
+                self._passed_tokens += 1
+                self.debt = max(0, self.debt - 1)
 
     def grant_passed_tokens(self, requested: int) -> int:
         """Turn up to `requested` of those tokens into grants, and return their number."""
@@ -190,7 +192,7 @@ class LocalBreakerState:
             return permits, tokens
 
     def admit(self, job: Job, requests: int, now: datetime) -> None:
-        """Consume a grant for the job. Raises `BreakerOpen` if there is none."""
+        """Consume a grant for the job, or raise `BreakerOpen`. A suspected poison job may borrow its token."""
         with self._lock:
             breaker = self.breaker
             if breaker.state is State.CLOSED:
@@ -203,6 +205,9 @@ class LocalBreakerState:
                 if breaker.state is State.RECOVERING and self._tokens > 0:
                     self._tokens -= 1
                     self.debt += requests - 1
+                    return
+                if breaker.state is State.RECOVERING and job.crashes >= POISON_CRASH_THRESHOLD:
+                    self.debt += requests
                     return
         raise BreakerOpen(breaker.dependency)
 

@@ -113,12 +113,18 @@ class Breaker:
         """Return whether it opened since it last left the closed state. Opening sets `probe_at`; a pause does not."""
         return self.probe_at >= self.troubled_since > NEVER
 
+    def outage_end(self, now: datetime) -> datetime:
+        """Return when it closed after opening: `now` until it closes, and `NEVER` unless it has opened."""
+        if not self.has_opened():
+            return NEVER
+        return now if self.is_limited() else self.since
+
     def is_paused(self, now: datetime) -> bool:
         """Return whether a pause requested by the service is in effect."""
         return now < self.hold_until
 
-    def needs_backlog_check(self, now: datetime) -> bool:
-        """Return whether the current state ends once the backlog is empty, so the backlog must be polled."""
+    def is_draining(self, now: datetime) -> bool:
+        """Return whether workers are draining the backlog at a limited rate. The breaker closes once it is empty."""
         return self.state is State.RECOVERING and not self.is_paused(now)
 
     def is_override_expired(self, now: datetime) -> bool:

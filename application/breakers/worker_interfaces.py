@@ -48,6 +48,9 @@ class Breakers(Grants, Protocol):
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
         """Return whether a failure of the job's next call would count against the service instead of the job."""
 
+    def is_failing(self, dependency: str, /) -> bool:
+        """Return whether a call to the service has failed since the latest successful one began."""
+
 
 class AllClosed:
     """Null implementation of `Breakers` whose breakers never open."""
@@ -77,4 +80,8 @@ class AllClosed:
 
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
         del dependency, job
+        return False
+
+    def is_failing(self, dependency: str, /) -> bool:
+        del dependency
         return False

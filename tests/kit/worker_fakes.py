@@ -85,6 +85,9 @@ class FakeBreakers(AllClosed):
             dependency=dependency, state=State.RECOVERING if dependency in self.now_limited else State.CLOSED
         )
 
+    def is_failing(self, dependency: str, /) -> bool:
+        return False
+
     def suspects_outage(self, dependency: str, job: Job, /) -> bool:
         return dependency in self.now_limited
 

@@ -7,20 +7,19 @@ The database is the only queue, and a worker remembers no job that it has not cl
 1. Each step and service has two queues. *Checkout* jobs go by their order's acceptance, and the *backlog* by due time.
 2. An order starts with a risk check. Every risk check and its direct successors are checkout jobs. A timer, a poll and
    any other job that a person or a webhook causes are not. After the allocation, a retry or a wait of ten seconds moves
-   a job to the backlog. Before it, and for every custom step, only such a wait in an outage does, because the sequence
-   of orders decides who gets scarce stock.
+   a job to the backlog. Before it, and for every custom step, only such a wait in an outage or a pause does, because
+   the sequence of orders decides who gets scarce stock.
 3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has room for:
    two per concurrent call. If a rate limit or a circuit breaker restricts the service, its grants decide instead.
-4. Checkout jobs go first. The backlog goes first in every tenth claim for its service, or in every second if it
-   precedes the allocation and needs no grants.
+4. A service's checkout jobs and its backlog go first in turn. Within each, the service's steps take turns.
 5. A worker continues its own orders while it has room, unless earlier checkout jobs of that step wait for the service.
 
 These rules are outside that model:
 
-- Half of a breaker's probes are the newest jobs, because the oldest may all fail. For the same reason, retries go last
-  until it closes. If a probe succeeds, checkout jobs are exempt until ten seconds after the breaker opened.
-- Under grants, a checkout's capture takes turns with the backlog, because no customer waits for it.
-- A suspected poison job runs alone, so that another crash interrupts no other job.
+- From a failed call until a successful one, grants go first to jobs that have not failed, because some orders always
+  fail. For the same reason, half of a breaker's probes are the newest jobs.
+- During a recovery, checkout jobs before the allocation go first in nine of ten claims. They need most of its rate.
+- A suspected poison job runs alone, so that another crash interrupts no other job. It waits for no rate limit.
 - A full worker forwards wake-ups, because the broker delivers each to only one worker.
 - The backlog gets only a part of a batch, because a checkout needs several batches.
 - A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call,
