@@ -92,8 +92,10 @@ def test_crash_suspects_of_a_limited_service_do_not_wait_for_an_idle_worker(is_r
     assert suspect in shop.world.paid_at
 
 
-@pytest.mark.parametrize("seed", [2, *(pytest.param(seed, marks=pytest.mark.night) for seed in range(3, 10))])
-def test_every_healthy_order_is_paid_after_a_mix_of_faults_while_new_orders_keep_coming(seed):
+@pytest.mark.parametrize(
+    ("seed", "within_s"), [(2, 125), *(pytest.param(seed, 240, marks=pytest.mark.night) for seed in range(3, 10))]
+)
+def test_every_healthy_order_is_paid_after_a_mix_of_faults_while_new_orders_keep_coming(seed, within_s):
     """New customers pass the backlog of an outage or a pause, which drains at the spare rate of the recovery."""
     shop = BusyShop(seed=seed, rates={"payment": 12})
 
@@ -122,6 +124,6 @@ def test_every_healthy_order_is_paid_after_a_mix_of_faults_while_new_orders_keep
     later = shop.run(10, orders_per_s=2)
     while shop.seconds < 300 and not shop.world.paid_at.keys() >= set(earlier):
         later += shop.run(5, orders_per_s=2)
-    assert longest_wait_s(shop, earlier) < 240
+    assert longest_wait_s(shop, earlier) < within_s
     assert max(map(shop.wait_s, later)) < 10
     assert all(letter.order_id.startswith("bad") for letter in shop.store.dead_letters())
