@@ -66,7 +66,7 @@ class SteppedWorker:
         for _ in range(times):
             bodies = [_order(next(self._numbers), sku) for _ in range(orders)]
             with self._counting():
-                self._intake.accept([parse_order(body.encode()) for body in bodies])
+                self._intake.accept([parse_order(body.encode()) for body in bodies], is_checkout=orders == 1)
             self.run_until_idle()
 
     def run_until_idle(self) -> None:

@@ -84,7 +84,7 @@ class Operation:
         values = {name: value for name, value in arguments.items() if value is not None}
         path = {name: validate_id(str(values.pop(name, "")), name) for name in self.path_names}
         if self.method == "POST":
-            return Request(path, msgspec.json.encode(values))
+            return Request(path, values[RAW_BODY] if RAW_BODY in values else msgspec.json.encode(values))
         query = msgspec.to_builtins(values)
         return Request(path | {name: _as_text(value) for name, value in query.items()})
 

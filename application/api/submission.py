@@ -43,8 +43,8 @@ class BatchResult(PublicStruct, frozen=True, kw_only=True):
 
 
 def submit_order(context: Context, *, raw_body: bytes) -> SubmitResult:
-    """Submit an order. The status code is 201 for a new order and 200 for an identical repeat."""
-    [outcome] = context.backend.intake(context.actor).accept([submission.parse_order(raw_body)])
+    """Submit an order for which a customer waits. The status code is 201 for a new order and 200 for an identical repeat."""
+    [outcome] = context.backend.intake(context.actor).accept([submission.parse_order(raw_body)], is_checkout=True)
     if isinstance(outcome, Refused):
         raise (OrderConflict if outcome.is_known else Refusal)(outcome.errors, order_id=outcome.order_id)
     return _result(outcome)
@@ -53,14 +53,14 @@ def submit_order(context: Context, *, raw_body: bytes) -> SubmitResult:
 def submit_orders(
     context: Context, *, orders: Annotated[Sequence[Raw], Meta(min_length=1, max_length=MAX_BATCH_ORDERS)]
 ) -> BatchResult:
-    """Submit a batch of orders. Each order is accepted or refused separately."""
-    parsed = [_parse(bytes(document)) for document in orders]
+    """Submit a batch of orders, which give way to single submissions. Each order is accepted or refused separately."""
+    parsed = [parse(bytes(document)) for document in orders]
     valid = [order for order in parsed if not isinstance(order, Refused)]
     outcomes = iter(context.backend.intake(context.actor).accept(valid) if valid else ())
     return BatchResult(results=tuple(_result(item if isinstance(item, Refused) else next(outcomes)) for item in parsed))
 
 
-def _parse(document: bytes) -> "submission.OrderSubmission | Refused":
+def parse(document: bytes) -> "submission.OrderSubmission | Refused":
     try:
         return submission.parse_order(document)
     except Refusal as refusal:

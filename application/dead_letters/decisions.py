@@ -18,7 +18,7 @@ from orderwright.application.dead_letters.resolution_instructions import custom_
 from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.loaded_order import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.ports.messaging import BATCH_HEADER, INTAKE_QUEUE, Inbound, Outbound
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.queries.job_descriptions import describe_job
@@ -222,6 +222,7 @@ class MessageRetrier:
             message_id=record.message_id or None,
             correlation_id=_header(record, "correlation-id"),
             reply_to=_header(record, "reply-to"),
+            headers={BATCH_HEADER: "true"} if record.origin == INTAKE_QUEUE else {},
         )
 
     def validate(self, record: DeadLetterRecord) -> None:

@@ -16,6 +16,7 @@ from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime, tzinfo
 from functools import partial
 from time import monotonic
+from typing import NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -59,10 +60,18 @@ _NO_BANK_DETAILS = (
 )
 
 
+class Origin(NamedTuple):
+    """What an entrance knows about a submission: its unvalidated trace header, and whether a customer waits for it."""
+
+    traceparent: object = None
+    is_checkout: bool = False
+
+
 class _PreparedBatch(Struct, frozen=True, kw_only=True):
     """One event per submission, at the same index, and the inputs from which the events were built."""
 
     submissions: Sequence[OrderSubmission]
+    origins: Sequence[Origin]
     events: list[OrderPlaced]
     now: datetime
     catalog: tuple[Recipes, Variations]
@@ -114,19 +123,21 @@ class Intake:
         self._cooldown_until = float("-inf")
         self._accept_with_others = CallBatcher(self._accept_pairs)
 
-    def accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object] | None = None) -> list[Outcome]:
+    def accept(
+        self, batch: Sequence[OrderSubmission], origins: Sequence[Origin] | None = None, *, is_checkout: bool = False
+    ) -> list[Outcome]:
         """Return one outcome per submission, in order. Safe to retry after `StoreUnavailable` or `IntakeClosed`.
 
-        `traceparents` has one unvalidated header value per submission, and defaults to the caller's current trace.
-        Without it, the single orders of concurrent callers share one commit.
+        `origins` has one item per submission. Without it, the caller's current trace and `is_checkout` apply to all,
+        and the single orders of concurrent callers share one commit.
         """
-        if traceparents is None:
+        if origins is None:
+            origins = [Origin(current_traceparent(), is_checkout)] * len(batch)
             if len(batch) == 1 and len(batch[0].lines) <= MAX_SHARED_LINES:
-                return [self._accept_with_others((batch[0], current_traceparent()))]
-            traceparents = [current_traceparent()] * len(batch)
+                return [self._accept_with_others((batch[0], origins[0]))]
         if not self._is_open():
             raise IntakeClosed
-        outcomes = self._accept_or_reject(batch, traceparents)
+        outcomes = self._accept_or_reject(batch, origins)
         self._keys.remove_unused(batch, outcomes)
         return outcomes
 
@@ -142,26 +153,26 @@ class Intake:
         except (CommandRefused, Poison) as error:
             return _rejection_from_error(order, error)
 
-    def _accept_pairs(self, pairs: Sequence[tuple[OrderSubmission, object]]) -> list[Outcome]:
-        return self.accept([order for order, _ in pairs], [traceparent for _, traceparent in pairs])
+    def _accept_pairs(self, pairs: Sequence[tuple[OrderSubmission, Origin]]) -> list[Outcome]:
+        return self.accept([order for order, _ in pairs], [origin for _, origin in pairs])
 
-    def _accept_or_reject(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
+    def _accept_or_reject(self, batch: Sequence[OrderSubmission], origins: Sequence[Origin]) -> list[Outcome]:
         try:
-            return self._accept(batch, traceparents)
+            return self._accept(batch, origins)
         except (CommandRefused, Poison) as error:
             if len(batch) > 1:
-                return [self.accept([order], [parent])[0] for order, parent in zip(batch, traceparents, strict=True)]
+                return [self.accept([order], [origin])[0] for order, origin in zip(batch, origins, strict=True)]
             return [_rejection_from_error(batch[0], error)]
 
-    def _accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
+    def _accept(self, batch: Sequence[OrderSubmission], origins: Sequence[Origin]) -> list[Outcome]:
         batch = self._with_stored_ids(batch)
         for order in batch:
             self._validate_payment(order)
-        prepared = self._build_events(batch)
-        created = self._append_new_orders(prepared, traceparents)
+        prepared = self._build_events(batch, origins)
+        created = self._append_new_orders(prepared)
         return self._report_outcomes(prepared, created)
 
-    def _build_events(self, batch: Sequence[OrderSubmission]) -> _PreparedBatch:
+    def _build_events(self, batch: Sequence[OrderSubmission], origins: Sequence[Origin]) -> _PreparedBatch:
         """Build each submission's `OrderPlaced`, without storing anything."""
         keys_fetched_at = self._clock()
         now = self._store.now()
@@ -169,17 +180,23 @@ class Intake:
         catalog = self._definitions(batch)
         events = [self._event(order, now, drafts.keys[i] if drafts else None, catalog) for i, order in enumerate(batch)]
         return _PreparedBatch(
-            submissions=batch, events=events, now=now, catalog=catalog, drafts=drafts, keys_fetched_at=keys_fetched_at
+            submissions=batch,
+            origins=origins,
+            events=events,
+            now=now,
+            catalog=catalog,
+            drafts=drafts,
+            keys_fetched_at=keys_fetched_at,
         )
 
-    def _append_new_orders(self, batch: _PreparedBatch, traceparents: Sequence[object]) -> dict[str, Order]:
+    def _append_new_orders(self, batch: _PreparedBatch) -> dict[str, Order]:
         """Store each order whose ID is free, with its first jobs. Return the created orders by ID."""
         index_by_id = _first_indexes(batch.events)
         taken = self._keys.taken_order_ids(batch.drafts, index_by_id)
-        parents = {order_id: parse_traceparent(traceparents[index]) for order_id, index in index_by_id.items()}
+        parents = {order_id: parse_traceparent(batch.origins[i].traceparent) for order_id, i in index_by_id.items()}
         with self._trace(parents) as traces:
             requests = {
-                index: self._append_request(batch.events[index], traces[order_id])
+                index: self._append_request(batch, index, traces)
                 for order_id, index in index_by_id.items()
                 if order_id not in taken
             }
@@ -265,9 +282,8 @@ class Intake:
         self, batch: _PreparedBatch, traces: Mapping[str, str], index: int, key: CustomerKey
     ) -> AppendRequest:
         """Replace an event of the batch with one that uses this key, and return its append request."""
-        placed = self._event(batch.submissions[index], batch.now, key, batch.catalog)
-        batch.events[index] = placed
-        return self._append_request(placed, traces[placed.order_id])
+        batch.events[index] = self._event(batch.submissions[index], batch.now, key, batch.catalog)
+        return self._append_request(batch, index, traces)
 
     def _append(self, batch: _PreparedBatch, requests: Mapping[int, AppendRequest]) -> set[int]:
         """Commit the requests, notify the workers, and return the batch indexes of the created orders."""
@@ -288,7 +304,8 @@ class Intake:
         self._wake_workers(due_steps)
         return set(created)
 
-    def _append_request(self, placed: OrderPlaced, traceparent: str) -> AppendRequest:
+    def _append_request(self, batch: _PreparedBatch, index: int, traces: Mapping[str, str]) -> AppendRequest:
+        placed = batch.events[index]
         stream = order_stream(placed.order_id)
         events = orders.decide(PlaceOrder(placed=placed), orders.DECIDER.initial)
         view = OrderView(
@@ -305,9 +322,10 @@ class Intake:
                 causation_id=command,
                 correlation_id=placed.order_id,
                 actor=self._actor,
-                traceparent=traceparent,
+                traceparent=traces[placed.order_id],
             ),
             new_jobs=tuple(react(after(view, changes), self._policy)),
+            is_checkout=batch.origins[index].is_checkout,
         )
 
     def _load_orders(self, order_ids: Sequence[str]) -> dict[str, Order]:

@@ -21,6 +21,7 @@ REPLY_QUEUE_PREFIX = "ow_reply_"
 """Prefix of reply queues. Each belongs to one client and is useless without it."""
 DEAD_QUEUE = "ow_dead"
 INTAKE_QUEUE = "ow_orders"
+BATCH_HEADER = "ow-batch"  # no customer waits for the order in this message
 MAX_BODY_BYTES = 2_621_440
 """Maximum size in bytes of a message, and therefore of an order on any transport: 10,000 lines of 262 bytes."""
 TEMPORARY_REPLY_PREFIX = f"{REPLY_QUEUE_PREFIX}tmp_"

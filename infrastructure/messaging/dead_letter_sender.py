@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.ports.dead_letters import BODY_LIMIT, UNREADABLE_LIMIT
-from orderwright.application.ports.messaging import Inbound, Outbound, Publisher
+from orderwright.application.ports.messaging import BATCH_HEADER, Inbound, Outbound, Publisher
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +42,8 @@ class DeadLetterSender:
             message_id=inbound.message_id,
             correlation_id=inbound.correlation_id,
             reply_to=inbound.reply_to,
-            headers=trace_headers(inbound.headers),
+            headers=trace_headers(inbound.headers)
+            | ({BATCH_HEADER: "true"} if BATCH_HEADER in inbound.headers else {}),
         )
         self.publisher.publish([copy])
         inbound.ack()

@@ -13,7 +13,7 @@ BEGIN
         FROM step_runs r
         WHERE r.state = 'ready' AND r.crashes < 2
           AND (r.step, r.dependency, r.is_checkout) = (of_step, of_dependency, true) AND r.due_at < due_before
-        ORDER BY CASE WHEN r.is_checkout THEN '-infinity' ELSE r.due_at END, r.order_position
+        ORDER BY least(r.queued_at, r.due_at), r.order_position
         LIMIT 10000
         FOR UPDATE SKIP LOCKED));
 END $$;

@@ -14,6 +14,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.concurrency.threads import OwnThread
 from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.intake.accept import Origin
 from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.intake.outcomes import Refused
 from orderwright.application.ports.dead_letters import RejectedMessage
@@ -79,8 +80,8 @@ class OutboxForwarder:
             except Refusal as refusal:
                 refused = Refused(order_id=refusal.order_id, errors=refusal.errors)
                 statuses[row_id] = self._reject(row_id, document, refused)
-        traceparents = [rows[row_id].traceparent for row_id in orders]
-        outcomes = self._intake.accept(list(orders.values()), traceparents) if orders else ()
+        origins = [Origin(rows[row_id].traceparent, is_checkout=True) for row_id in orders]
+        outcomes = self._intake.accept(list(orders.values()), origins) if orders else ()
         for row_id, outcome in zip(orders, outcomes, strict=True):
             if isinstance(outcome, Refused):
                 statuses[row_id] = self._reject(row_id, rows[row_id].document, outcome)

@@ -7,10 +7,11 @@ calls. `GreenletCallPool` starts greenlets on demand, and each greenlet exits wh
 import threading
 import time
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from queue import Empty, SimpleQueue
+from queue import Empty, Queue
 
 from msgspec import Struct
 
@@ -34,6 +35,29 @@ class QueuedCall(Struct, frozen=True, kw_only=True):
     call: Call
     lease: int | None
     at: float
+
+
+class CallQueue(Queue[QueuedCall | None]):
+    """A checkout call passes the queued backlog, but the two alternate, so that neither starves.
+
+    None only wakes a thread.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._checkouts: deque[QueuedCall | None] = deque()
+        self._backlog: deque[QueuedCall | None] = deque()
+        self._has_passed = False
+
+    def _qsize(self) -> int:
+        return len(self._checkouts) + len(self._backlog)
+
+    def _put(self, item: QueuedCall | None) -> None:
+        (self._checkouts if item and item.call.job.is_checkout else self._backlog).append(item)
+
+    def _get(self) -> QueuedCall | None:
+        self._has_passed = bool(self._checkouts and self._backlog) and not self._has_passed
+        return (self._checkouts if self._has_passed or not self._backlog else self._backlog).popleft()
 
 
 class Caller:
@@ -97,7 +121,7 @@ class CallPool(ABC):
         self.answers = 0  # since the worker's last batch
         self.fast_batches = 0  # the number of further batches for which the service counts as fast
         self._work = work
-        self._queue: SimpleQueue[QueuedCall | None] = SimpleQueue()
+        self._queue = CallQueue()
         self._lock = threading.Lock()
         self._callers: list[Caller] = []
         self.size = 0

@@ -102,7 +102,7 @@ def test_intake_reports_last_poll_and_connection_status() -> None:
 
 
 class _NoIntake:
-    def accept(self, batch: object, traceparents: object) -> Any:
+    def accept(self, batch: object, origins: object) -> Any:
         return []
 
 

@@ -1,6 +1,6 @@
 """A shop that works in rounds. In each round, every service answers one call per slot of each worker."""
 
-from collections import defaultdict, deque
+from collections import defaultdict
 from datetime import timedelta
 from itertools import count
 
@@ -11,6 +11,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.infrastructure.messaging.wakeups import split_into_batches
 from orderwright.infrastructure.simulator.settings import Behavior
+from orderwright.workers.step_worker.call_pools import CallQueue, QueuedCall
 from orderwright.workers.step_worker.mailbox import WakeUp
 from tests.kit.shop.pipeline import step_once
 from tests.kit.shop.shop import Shop
@@ -26,7 +27,7 @@ class SlowShop(Shop):
         self.bucket = FakeTokenBucket(0)
         self.limiter = RateLimiter(AllClosed(), self.bucket)
         super().__init__(Policy(**policy), ["north"], behavior=Behavior(transit_ms=3_600_000))
-        self.queues = defaultdict(deque)
+        self.queues = defaultdict(CallQueue)
         self.messages = count()
         self.answered = []
         for _ in range(workers - 1):
@@ -39,7 +40,9 @@ class SlowShop(Shop):
 
     def _delay_calls(self, worker):
         execute = worker.calls.submit
-        worker.calls.submit = lambda call: self.queues[execute, dependency_of(call.job)].append(call)
+        worker.calls.submit = lambda call: self.queues[execute, dependency_of(call.job)].put(
+            QueuedCall(call=call, lease=0, at=0)
+        )
 
     def send_wakeups(self, pairs):
         pairs = list(pairs)
@@ -48,8 +51,8 @@ class SlowShop(Shop):
                 worker = self.workers[next(self.messages) % len(self.workers)]
                 worker.mailbox.put(WakeUp(batch.orders, lambda: None, steps=[step]))
 
-    def accept(self, *order_ids):
-        self.place(*order_ids)
+    def accept(self, *order_ids, is_checkout=True):
+        self.place(*order_ids, is_checkout=is_checkout)
         self.send_wakeups((Step.RISK, order_id) for order_id in order_ids)
 
     def run_round(self):
@@ -59,9 +62,10 @@ class SlowShop(Shop):
             while worker.loop.is_busy():
                 step_once(worker)
         for (execute, _), calls in self.queues.items():
-            for _ in range(min(SLOTS, len(calls))):
-                self.answered.append(calls[0].job.key)
-                execute(calls.popleft())
+            for _ in range(min(SLOTS, calls.qsize())):
+                call = calls.get().call
+                self.answered.append(call.job.key)
+                execute(call)
 
     def rounds_until(self, condition):
         for rounds in range(500):

@@ -72,7 +72,7 @@ def test_file_submission_stops_when_the_intake_is_closed(store: FaultyStore, int
 
 def test_database_transport_raises_when_the_intake_is_closed(intake: Intake) -> None:
     with pytest.raises(IntakeClosed):
-        DatabaseTransport(intake, lambda: None).submit([encoded(document(order_id="A-1"))])
+        DatabaseTransport(intake, lambda: None).submit([encoded(document(order_id="A-1"))], is_checkout=True)
 
 
 @pytest.fixture

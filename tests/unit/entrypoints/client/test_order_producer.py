@@ -19,7 +19,7 @@ class RecordingTransport:
     def __init__(self) -> None:
         self.batch_sizes: list[int] = []
 
-    def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
+    def submit(self, documents: Sequence[bytes], *, is_checkout: bool) -> Sequence[Outcome]:
         self.batch_sizes.append(len(documents))
         return [Accepted(order_id=f"{sum(self.batch_sizes[:-1]) + index}") for index in range(len(documents))]
 

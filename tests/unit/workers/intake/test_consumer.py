@@ -394,7 +394,7 @@ def test_database_transport_retries_until_its_timeout() -> None:
     assert closed == [True]
 
     class UnavailableIntake:
-        def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]:
+        def accept(self, batch: Sequence[OrderSubmission], *, is_checkout: bool) -> Sequence[Outcome]:
             raise StoreUnavailable("away")
 
     with pytest.raises(StoreUnavailable):
@@ -413,9 +413,9 @@ def test_a_custom_transport_receives_plain_bytes() -> None:
     received: list[bytes] = []
 
     class RecordingTransport(DatabaseTransport):
-        def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
+        def submit(self, documents: Sequence[bytes], *, is_checkout: bool) -> Sequence[Outcome]:
             received.extend(documents)
-            return super().submit(documents)
+            return super().submit(documents, is_checkout=is_checkout)
 
     assert OrderProducer(RecordingTransport(new_intake(FaultyStore()), lambda: None)).submit(document()) == "SHOP-1"
     assert [type(item) for item in received] == [bytes]
