@@ -212,6 +212,7 @@ def _place(number: int, store: PostgresStore, *, encrypted: bool = True) -> Appe
         events=[(stream, placed)],
         meta=Meta(command_id=f"place:{placed.order_id}", correlation_id=placed.order_id),
         new_jobs=list(processes.react(view, Policy())),
+        is_checkout=True,
     )
 
 

@@ -22,7 +22,9 @@ from orderwright.application.ports.health_queries import LimitCause
 from orderwright.application.user_calls.django_support import close_old_connections
 from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison, RateLimited
 from orderwright.domain.outside import Answer
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.adaptive_limit import MAX_PAUSE_S, AdaptiveLimit
+from orderwright.workers.step_worker.due_queues import STEPS_BEFORE_STOCK
 
 FAST_BATCHES = 20  # an order is in about seven batches, and many of them have no answer of a given service
 IDLE_AFTER_S = 0.5
@@ -291,7 +293,11 @@ class GreenletCallPool(CallPool):
 
 
 class ConcurrencyControl:
-    """Record the results of calls in an `AdaptiveLimit`, and resize the pool to match. Thread-safe."""
+    """Record the results of calls in an `AdaptiveLimit`, and resize the pool to match. Thread-safe.
+
+    A service whose limit is growing counts as fast, or the worker would queue and reload the orders that arrive before
+    it has grown. That does not apply before the allocation, where a larger prefetch would let later orders pass.
+    """
 
     def __init__(
         self, pool: CallPool, clock: Callable[[], float], *, initial: int, ceiling: int, max_latency_s: float
@@ -299,6 +305,8 @@ class ConcurrencyControl:
         origin = time.time() - clock()  # gives all workers the same time scale
         self._now: Callable[[], float] = lambda: origin + clock()
         self._pool = pool
+        self._initial = initial
+        self._growth_is_fast = pool.dependency.partition(":")[0] not in map(DEPENDENCY.get, STEPS_BEFORE_STOCK)
         self._limit = AdaptiveLimit(initial=initial, ceiling=ceiling, max_latency_s=max_latency_s, now=self._now())
         self._lock = threading.Lock()
         self._is_attached = True
@@ -352,4 +360,6 @@ class ConcurrencyControl:
 
     def _resize_pool(self) -> None:
         if self._is_attached and self._limit.slots != self._pool.size:
+            if self._growth_is_fast and self._limit.slots > self._pool.size >= self._initial:
+                self._pool.fast_batches = FAST_BATCHES
             self._pool.resize(self._limit.slots)

@@ -119,7 +119,7 @@ class Users:
         BundleCatalog(self._world.database.store).set(recipes, actor="staff")
 
     def _submit(self, order: OrderSubmission) -> None:
-        (outcome,) = self._intake.accept([order])
+        (outcome,) = self._intake.accept([order], is_checkout=sum(order.order_id.encode()) % 2 == 0)
         match outcome:
             case Accepted() | AlreadyKnown():
                 self._world.oracle.acknowledged.add(order.order_id)

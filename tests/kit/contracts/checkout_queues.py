@@ -7,6 +7,7 @@ import pytest
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.steps.job_dependencies import Queue
+from orderwright.workers.step_worker.due_queues import STEPS_BEFORE_STOCK
 from tests.kit.contracts.job_queue import WorkerFixtures
 from tests.kit.contracts.store_helpers import (
     HOUR,
@@ -57,6 +58,22 @@ class CheckoutQueueContract(WorkerFixtures):
             follow(store, claim(store, run_key(order_id, Step.RISK), holder), DesiredJob(run_key(order_id)))
         checkouts = Queue(Step.LABEL, is_checkout=True)
         assert [_claim_orders(store, checkouts, 2, holder) for _ in range(2)] == [["o3", "o1"], ["o2"]]
+
+    @pytest.mark.parametrize("step", Step)
+    @pytest.mark.parametrize("is_checkout", [True, False], ids=["checkout", "backlog"])
+    def test_a_retry_keeps_its_place_in_either_queue_only_before_the_allocation(
+        self, store: Store, advance: Advance, holder: LeaseOwner, step: Step, is_checkout: bool
+    ) -> None:
+        for order_id in ("o3", "o1", "o2"):
+            place(store, run_key(order_id, Step.RISK, ordinal=2), is_checkout=is_checkout)
+        for order_id in ("o2", "o1", "o3"):
+            first = claim(store, run_key(order_id, Step.RISK, ordinal=2), holder)
+            follow(store, first, DesiredJob(run_key(order_id, step)))
+        settle(store, claim(store, run_key("o1", step), holder), "ready", **RETRY)
+        advance(2 * HOUR)
+        claimed = _claim_orders(store, Queue(step, is_checkout=is_checkout), 9, holder)
+        claimed += _claim_orders(store, Queue(step), 9, holder)
+        assert claimed == (["o3", "o1", "o2"] if step in STEPS_BEFORE_STOCK else ["o3", "o2", "o1"])
 
     @pytest.mark.parametrize(
         ("step", "interruption"),

@@ -98,6 +98,14 @@ def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
         client.list_attention_items("o2")
 
 
+def test_only_a_single_submission_is_a_checkout(client, database):
+    client.submit(document(order_id="single"))
+    client.submit_many([document(order_id="batch")])
+    with psycopg.connect(database) as connection:
+        jobs = connection.execute("SELECT order_id, is_checkout FROM step_runs").fetchall()
+    assert dict(jobs) == {"single": True, "batch": False}
+
+
 def test_an_order_with_any_id_is_readable_at_once_without_a_projector(client):
     for order_id in ["#2026/7", "a/cancel", "..", "%2F", "a+b c?d", "/ö//", "null", "7"]:
         order = document(order_id=order_id)

@@ -80,6 +80,13 @@ def test_the_status_accepts_the_uuid_that_was_submitted(connection):
     assert outbox.status(connection, order_id).state == "pending"
 
 
+def test_rows_that_are_forwarded_together_are_checkouts(connection, forwarder, runtime):
+    for number in (1, 2):
+        outbox.submit(connection, order_line(number))
+    forwarder.forward_batch()
+    assert [queue.is_checkout for queue in runtime.storage.store().due_queues()] == [True]
+
+
 def test_the_order_continues_the_checkouts_trace(connection, forwarder, runtime):
     with use_traceparent(traceparent := f"00-{'a' * 32}-{'b' * 16}-01"):
         outbox.submit(connection, order_line(1))

@@ -22,11 +22,14 @@ def gate(shop):
     gate.open()
 
 
-def start_sale(shop, gate):
+both_queues = pytest.mark.parametrize("is_checkout", [True, False], ids=["checkouts", "file"])
+
+
+def start_sale(shop, gate, is_checkout):
     """Return a worker that makes one call at a time, once every customer waits for the authorization."""
     shop.receive("cup", SERVED * CUPS_PER_ORDER)
     shop.receive("pot")
-    shop.place(*CUSTOMERS)
+    shop.place(*CUSTOMERS, is_checkout=is_checkout)
     worker = shop.worker(threads=1)
     drive(shop, lambda: gate.blocked and len(authorizations(shop)) == len(CUSTOMERS), worker)
     return worker
@@ -50,14 +53,16 @@ def finish_sale(shop, gate, worker):
 
 
 @pytest.mark.parametrize("error", [Unavailable("status 503"), RateLimited("status 429", retry_after_s=0.001)], ids=str)
-def test_a_failed_call_does_not_cost_a_customer_the_stock(shop, gate, error):
+@both_queues
+def test_a_failed_call_does_not_cost_a_customer_the_stock(shop, gate, error, is_checkout):
     shop.world.faults[outside.AuthorizePayment] += [error, error]
-    worker = start_sale(shop, gate)
+    worker = start_sale(shop, gate, is_checkout)
     assert finish_sale(shop, gate, worker) == CUSTOMERS[:SERVED]
 
 
-def test_a_killed_worker_does_not_cost_its_customers_the_stock(shop, gate):
-    killed = start_sale(shop, gate)
+@both_queues
+def test_a_killed_worker_does_not_cost_its_customers_the_stock(shop, gate, is_checkout):
+    killed = start_sale(shop, gate, is_checkout)
     killed.calls.cancel()
     shop.store.abandon(killed.lease.current)
     shop.store.requeue_orphans()

@@ -5,6 +5,7 @@ import random
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import timedelta
 from math import inf
 from queue import Queue
 from typing import Any
@@ -336,6 +337,35 @@ def producer(harness: IntakeHarness) -> Iterator[OrderProducer]:
     replies = harness.broker.consumer(["ow_reply_producer"], on_unreadable=lambda inbound, _: inbound.ack())
     with OrderProducer(BrokerTransport(harness.broker.publisher(), replies, "ow_reply_producer")) as producer:
         yield producer
+
+
+def queues(store: FaultyStore) -> dict[bool, list[str]]:
+    """Claim the first jobs, and return their orders by whether they are checkouts."""
+    holder = store.register("worker", timedelta(hours=1))
+    return {
+        queue.is_checkout: sorted(job.key.order_id for job in store.claim_next(queue, 9, holder))
+        for queue in store.due_queues()
+    }
+
+
+def test_only_a_message_with_one_order_is_a_checkout() -> None:
+    harness = IntakeHarness(FaultyStore())
+    harness.send(line("A"))
+    harness.send(line("B") + b"\n" + line("C"))
+    harness.send(line("D") + b"\n{}")
+    harness.send(line("E"), headers={"ow-batch": "true"})
+    harness.send(line("F"))
+    with harness.open():
+        await_that(lambda: len(harness.store.orders()) == 6)
+    assert queues(harness.store) == {True: ["A", "F"], False: ["B", "C", "D", "E"]}
+
+
+def test_only_a_producers_submit_is_a_checkout(harness: IntakeHarness, producer: OrderProducer) -> None:
+    direct = OrderProducer(DatabaseTransport(new_intake(harness.store), lambda: None))
+    for name, sender in {"broker": producer, "database": direct}.items():
+        sender.submit(document(order_id=f"{name}-1"))
+        sender.submit_many([document(order_id=f"{name}-2")])
+    assert queues(harness.store) == {True: ["broker-1", "database-1"], False: ["broker-2", "database-2"]}
 
 
 def test_a_producer_gets_the_order_id_through_the_broker(harness: IntakeHarness, producer: OrderProducer) -> None:
