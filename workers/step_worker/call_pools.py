@@ -47,19 +47,19 @@ class CallQueue(Queue[QueuedCall | None]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._checkouts: deque[QueuedCall | None] = deque()
-        self._backlog: deque[QueuedCall | None] = deque()
+        self.checkouts: deque[QueuedCall | None] = deque()
+        self.backlog: deque[QueuedCall | None] = deque()
         self._has_passed = False
 
     def _qsize(self) -> int:
-        return len(self._checkouts) + len(self._backlog)
+        return len(self.checkouts) + len(self.backlog)
 
     def _put(self, item: QueuedCall | None) -> None:
-        (self._checkouts if item and item.call.job.is_checkout else self._backlog).append(item)
+        (self.checkouts if item and item.call.job.is_checkout else self.backlog).append(item)
 
     def _get(self) -> QueuedCall | None:
-        self._has_passed = bool(self._checkouts and self._backlog) and not self._has_passed
-        return (self._checkouts if self._has_passed or not self._backlog else self._backlog).popleft()
+        self._has_passed = bool(self.checkouts and self.backlog) and not self._has_passed
+        return (self.checkouts if self._has_passed or not self.backlog else self.backlog).popleft()
 
 
 class Caller:
@@ -155,7 +155,7 @@ class CallPool(ABC):
 
     def demand(self) -> int:
         """Return the approximate number of running and queued calls."""
-        return len(self.busy) + self._queue.qsize()
+        return len(self.busy) + len(self._queue.checkouts) + len(self._queue.backlog)
 
     def count_answers(self, *, is_worker_idle: bool) -> None:
         """Count the service as fast for a while if it has answered more calls in one batch than it runs at once."""
