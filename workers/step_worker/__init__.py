@@ -4,15 +4,24 @@
 
 The database is the only queue, and a worker remembers no job that it has not claimed. It takes its next job like this:
 
-1. Each step and service has two queues. *Checkout* jobs go by their order's acceptance, and the *backlog* by due time.
-2. An order starts with a risk check. Every risk check and its direct successors are checkout jobs. A timer, a poll and
-   any other job that a person or a webhook causes are not. After the allocation, a retry or a wait of ten seconds moves
-   a job to the backlog. Before it, and for every custom step, only such a wait in an outage or a pause does, because
-   the sequence of orders decides who gets scarce stock.
-3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has room for:
-   two per concurrent call. If a rate limit or a circuit breaker restricts the service, its grants decide instead.
-4. A service's checkout jobs and its backlog go first in turn. Within each, the service's steps take turns.
-5. A worker continues its own orders while it has room, unless earlier checkout jobs of that step wait for the service.
+1. Each step and service has two queues, *checkout* and *backlog*. Both go by the time at which the order was accepted,
+   or at which a timer, a poll, a person or a webhook last made it continue.
+2. The caller says whether a customer waits. A single submission or a new payment method starts in the checkout queue,
+   and everything else in the backlog. A job's direct successors take over its place. `change_jobs.sql` says which
+   retries and polls keep it: in short, those before the allocation, because the sequence of orders decides who gets
+   scarce stock. A wait of ten seconds moves a job to the backlog; before the allocation, only in an outage or a pause.
+3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has *room* for.
+   If a rate limit or a circuit breaker restricts the service, its grants decide instead.
+4. A service's checkout jobs and its backlog go first in turn, in claims and in the pool of calls. Within each, the
+   service's steps take turns.
+5. A worker continues its own orders while it has room, unless earlier jobs of the same queue wait for the service.
+
+A worker has room for two jobs per concurrent call, with these limits (`bulkhead.py`):
+
+- A service holds at most twice as many jobs as slots remain free, so that a slow one leaves slots for the others.
+- A worker claims only once a quarter of its room is free, which saves a claim per finished call.
+- An allocation from the backlog counts as the label that follows it, so that the worker can continue with that label.
+- Beside checkout jobs, the backlog gets only eight orders of a batch, because a checkout needs several batches.
 
 These rules are outside that model:
 
@@ -21,10 +30,10 @@ These rules are outside that model:
 - During a recovery, checkout jobs before the allocation go first in nine of ten claims. They need most of its rate.
 - A suspected poison job runs alone, so that another crash interrupts no other job. It waits for no rate limit.
 - A full worker forwards wake-ups, because the broker delivers each to only one worker.
-- The backlog gets only a part of a batch, because a checkout needs several batches.
-- A *fast* service, which answers more calls during one batch than it runs at once, gives room for 16 jobs per call,
-  and a worker's own orders need not wait their turn. Otherwise a busy worker would queue and reload its orders at every
-  step. This lasts for 20 batches, or until the worker has no calls.
+- A *fast* service gives room for 16 claimed jobs per call, and for twice as many of the worker's own orders, which
+  need not wait their turn. Otherwise a busy worker would queue and reload its orders at every step. A service is fast
+  if it answers more calls during one batch than it runs at once, or if it follows the allocation and its concurrency
+  limit grows. This lasts for 20 batches, or until the worker has no calls.
 
 States of a worker:
 

@@ -101,7 +101,7 @@ class CheckoutQueueContract(WorkerFixtures):
             (Step.LABEL, "ready", RETRY),
             (Step.LABEL, "ready", RATE_LIMITED),
             (Step.LABEL, "answered", {}),
-            (Step.AUTHORIZE, "answered", {"due_in": HOUR}),
+            (Step.ALLOCATE, "answered", {"due_in": HOUR}),
             (Step.AUTHORIZE, "dead", {"error": "refused"}),
         ],
     )
@@ -114,6 +114,28 @@ class CheckoutQueueContract(WorkerFixtures):
         store.append([queue_request(revived=[key])])
         advance(2 * HOUR)
         assert list(store.due_queues()) == [Queue(step)]
+
+    @pytest.mark.parametrize("step", [Step.RISK, Step.AUTHORIZE])
+    @pytest.mark.parametrize("is_checkout", [True, False], ids=["checkout", "backlog"])
+    def test_a_pending_job_stays_in_its_queue_and_goes_by_due_time(
+        self, store: Store, advance: Advance, holder: LeaseOwner, step: Step, is_checkout: bool
+    ) -> None:
+        for order_id in ("o1", "o2"):
+            place(store, run_key(order_id, step), is_checkout=is_checkout)
+        settle(store, claim(store, run_key("o1", step), holder), "answered", due_in=HOUR)
+        advance(2 * HOUR)
+        assert _claim_orders(store, Queue(step, is_checkout=is_checkout), 9, holder) == ["o2", "o1"]
+
+    @pytest.mark.parametrize(("is_checkout", "expected"), [(True, ["o1", "o2"]), (False, ["o2", "o1"])])
+    def test_only_a_checkout_job_keeps_its_place_after_a_second_failure(
+        self, store: Store, advance: Advance, holder: LeaseOwner, is_checkout: bool, expected: list[str]
+    ) -> None:
+        for order_id in ("o1", "o2"):
+            place(store, run_key(order_id, Step.AUTHORIZE), is_checkout=is_checkout)
+        for _ in range(2):
+            settle(store, claim(store, run_key("o1", Step.AUTHORIZE), holder), "ready", **RETRY)
+            advance(2 * HOUR)
+        assert _claim_orders(store, Queue(Step.AUTHORIZE, is_checkout=is_checkout), 9, holder) == expected
 
     def test_a_queue_is_due_since_its_first_due_job_in_claim_order(
         self, store: Store, advance: Advance, holder: LeaseOwner
