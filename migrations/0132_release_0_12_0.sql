@@ -156,11 +156,13 @@ BEGIN
             crashes = CASE WHEN s.park = '' THEN 0 ELSE r.crashes END,
             parked_on = nullif(s.park, ''),
             (is_checkout, queued_at) = (
-                SELECT r.is_checkout AND (keeps_queue OR s.state = 'answered' AND r.step = ANY ('{risk,authorize}')),
+                SELECT r.is_checkout AND (keeps_queue OR is_newly_pending) IS TRUE,
                     CASE WHEN keeps_queue AND (s.due = 0 OR r.is_checkout OR r.failed_at = '{}')
                         THEN least(r.queued_at, r.due_at) END
-                FROM (VALUES (s.state = 'ready' AND (s.due = 0 OR r.step IN ('risk', 'custom', 'authorize', 'allocate'))))
-                    AS k(keeps_queue)),
+                FROM (VALUES (
+                    s.state = 'ready' AND (s.due = 0 OR r.step IN ('risk', 'custom', 'authorize', 'allocate')),
+                    s.state = 'answered' AND r.step = ANY ('{risk,authorize}') AND r.first_tried_at > t - interval '10 s'
+                )) AS k(keeps_queue, is_newly_pending)),
             due_at = CASE WHEN s.park = '' THEN t + make_interval(secs => s.due) ELSE r.due_at END,
             wake_at = CASE WHEN s.park = '' THEN t + make_interval(secs => s.due) ELSE r.due_at END,
             last_error = coalesce(nullif(s.error, ''), r.last_error)

@@ -19,8 +19,8 @@ Invariants:
 - A breaker is one database row, which workers cache and update with optimistic locking. A call through a closed breaker
   needs no query.
 - A job that waits for a breaker (is *parked*) uses no attempt.
-- During a recovery, a retry keeps its place. If it fails, it passes its grant to a job that has not failed, so orders
-  that always fail do not slow the others.
+- During a recovery, a retry keeps its place. If it fails, it passes its grant on, first to a job that has not failed,
+  so orders that always fail do not slow the others. Only their backoff limits such retries.
 - Probes take both the newest and the oldest jobs. To reach those in between, a job that fails for the first time only
   passes its turn to the next. At most 100 jobs do so before the breaker closes, which limits the cost of a real outage.
 

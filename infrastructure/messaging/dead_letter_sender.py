@@ -43,7 +43,7 @@ class DeadLetterSender:
             correlation_id=inbound.correlation_id,
             reply_to=inbound.reply_to,
             headers=trace_headers(inbound.headers)
-            | ({BATCH_HEADER: "true"} if BATCH_HEADER in inbound.headers else {}),
+            | ({BATCH_HEADER: str(inbound.headers[BATCH_HEADER])} if BATCH_HEADER in inbound.headers else {}),
         )
         self.publisher.publish([copy])
         inbound.ack()

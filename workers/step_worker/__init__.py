@@ -7,16 +7,18 @@ The database is the only queue, and a worker remembers no job that it has not cl
 1. Each step and service has two queues, *checkout* and *backlog*. Both go by the time at which the order was accepted,
    or at which a timer, a poll, a person or a webhook last made it continue.
 2. The caller says whether a customer waits. A single submission or a new payment method starts in the checkout queue,
-   and everything else in the backlog. A job's direct successors take over its place. `change_jobs.sql` says which
-   retries and polls keep it: in short, those before the allocation, because the sequence of orders decides who gets
-   scarce stock. A wait of ten seconds moves a job to the backlog; before the allocation, only in an outage or a pause.
+   and everything else in the backlog. A job's direct successors take over its place. So does a retry before the
+   allocation, because the sequence of orders decides who gets scarce stock; in the backlog, only the first one does.
+   Other retries and polls join the backlog, except those of a newly pending risk check or payment (`change_jobs.sql`).
+   A wait of ten seconds moves a job there too; before the allocation, only in an outage or a pause.
 3. A wake-up or a periodic sweep makes the worker ask which queues are due. It claims as many jobs as it has *room* for.
    If a rate limit or a circuit breaker restricts the service, its grants decide instead.
 4. A service's checkout jobs and its backlog go first in turn, in claims and in the pool of calls. Within each, the
    service's steps take turns.
 5. A worker continues its own orders while it has room, unless earlier jobs of the same queue wait for the service.
 
-A worker has room for two jobs per concurrent call, with these limits (`bulkhead.py`):
+A worker has room for two jobs per concurrent call. The backlog's jobs do not count against checkout jobs, here and in
+the first of these further limits (`bulkhead.py`, `Claims._room`):
 
 - A service holds at most twice as many jobs as slots remain free, so that a slow one leaves slots for the others.
 - A worker claims only once a quarter of its room is free, which saves a claim per finished call.

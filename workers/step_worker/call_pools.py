@@ -42,22 +42,29 @@ class QueuedCall(Struct, frozen=True, kw_only=True):
 class CallQueue(Queue[QueuedCall | None]):
     """A checkout call passes the queued backlog, but the two alternate, so that neither starves.
 
-    None only wakes a thread.
+    None only wakes an idle thread, so it comes after all calls.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self.checkouts: deque[QueuedCall | None] = deque()
-        self.backlog: deque[QueuedCall | None] = deque()
+        self.checkouts: deque[QueuedCall] = deque()
+        self.backlog: deque[QueuedCall] = deque()
+        self._wakeups = 0
         self._has_passed = False
 
     def _qsize(self) -> int:
-        return len(self.checkouts) + len(self.backlog)
+        return len(self.checkouts) + len(self.backlog) + self._wakeups
 
     def _put(self, item: QueuedCall | None) -> None:
-        (self.checkouts if item and item.call.job.is_checkout else self.backlog).append(item)
+        if item is None:
+            self._wakeups += 1
+        else:
+            (self.checkouts if item.call.job.is_checkout else self.backlog).append(item)
 
     def _get(self) -> QueuedCall | None:
+        if not (self.checkouts or self.backlog):
+            self._wakeups -= 1
+            return None
         self._has_passed = bool(self.checkouts and self.backlog) and not self._has_passed
         return (self.checkouts if self._has_passed or not self.backlog else self.backlog).popleft()
 

@@ -126,6 +126,16 @@ class CheckoutQueueContract(WorkerFixtures):
         advance(2 * HOUR)
         assert _claim_orders(store, Queue(step, is_checkout=is_checkout), 9, holder) == ["o2", "o1"]
 
+    def test_the_later_polls_of_a_pending_checkout_join_the_backlog(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        key = run_key(step=Step.AUTHORIZE)
+        place_checkout(store, key, holder)
+        for _ in range(2):
+            settle(store, claim(store, key, holder), "answered", due_in=HOUR)
+            advance(2 * HOUR)
+        assert list(store.due_queues()) == [Queue(Step.AUTHORIZE)]
+
     @pytest.mark.parametrize(("is_checkout", "expected"), [(True, ["o1", "o2"]), (False, ["o2", "o1"])])
     def test_only_a_checkout_job_keeps_its_place_after_a_second_failure(
         self, store: Store, advance: Advance, holder: LeaseOwner, is_checkout: bool, expected: list[str]

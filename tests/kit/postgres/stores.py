@@ -10,6 +10,7 @@ from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 AGE = (
+    "UPDATE step_runs SET first_tried_at = first_tried_at - %(time)s",
     "UPDATE step_runs SET due_at = due_at - %(time)s, wake_at = wake_at - %(time)s, queued_at = queued_at - %(time)s",
     (
         "UPDATE step_runs SET failed_at = "

@@ -104,3 +104,43 @@ def test_a_tracked_delivery_is_never_stored_without_the_payment_of_the_original(
     drive(shop, is_delivered, wake_ready_jobs=True)
     assert not refunds
     assert not shop.store.dead_letters()
+
+
+def test_a_worker_does_not_overwrite_cash_that_a_later_replacement_has_just_collected(shop, monkeypatch):
+    call, read = shop.world.call, replacement_order_holds.read_replacements
+    fates = ["lost"]
+    reads = []
+
+    def report_fate(request, **options):
+        if isinstance(request, TrackParcel):
+            return ParcelStatus(status=fates[-1], at=shop.store.now())
+        return call(request, **options)
+
+    def read_then_deliver(store, view):
+        replacements = read(store, view)
+        reads.append(view.order_id)
+        if view.order_id == "r1" and reads.count("r1") == 2:  # before the commit of the sent email
+            shop.handler.execute(c.RecordDelivery("r2", parcel=1, outcome="delivered"), actor="staff")
+        return replacements
+
+    monkeypatch.setattr(shop.world, "call", report_fate)
+    total = an_order().total.amount
+    shop.receive("cup", 9)
+    shop.receive("pot", 3)
+    cash = SettledElsewhere(by="Cash on delivery", amount=total)
+    shop.place("o1", payment_token="", settled=(cash,), cash_on_delivery=total)
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+    shop.handler.execute(c.ResolveParcel("o1", resolution="replace", replacement_id="r1"), actor="staff")
+    drive(shop, lambda: shop.closed("r1") and not shop.store.runs("r1"), wake_ready_jobs=True)
+    fates.append("in_transit")
+    shop.handler.execute(c.ResolveParcel("r1", resolution="replace", replacement_id="r2"), actor="staff")
+    drive(shop, lambda: any(p.has_left() for p in shop.view("r2").fulfillments.values()), wake_ready_jobs=True)
+    drive(shop, lambda: not shop.store.runs("r1"), wake_ready_jobs=True)
+
+    monkeypatch.setattr(replacement_order_holds, "read_replacements", read_then_deliver)
+    emails = len(shop.view("r1").process.emails)
+    shop.handler.execute(c.ResendEmail("r1", number=emails), actor="staff")
+    drive(shop, lambda: len(shop.view("r1").process.emails) > emails, wake_ready_jobs=True)
+    money = balance(shop.view("o1"))
+    assert (money.paid, money.due) == (total, 0)

@@ -11,10 +11,12 @@ from orderwright.workers.step_worker.call_pools import CallQueue, ConcurrencyCon
 
 def test_checkout_calls_pass_the_backlog_without_starving_it():
     queue = CallQueue()
+    queue.put(None)  # closing the pool must wake a thread after the last call
     for order_id in ("b1", "b2", "b3", "b4", "c1", "c2"):
         job = Job(JobKey(order_id, Step.AUTHORIZE), 1, 1, is_checkout=order_id.startswith("c"))
         queue.put(QueuedCall(call=SimpleNamespace(job=job), lease=0, at=0))
     assert [queue.get().call.job.key.order_id for _ in range(6)] == ["c1", "b1", "c2", "b2", "b3", "b4"]
+    assert (queue.get(), queue.empty()) == (None, True)
 
 
 @pytest.mark.parametrize(

@@ -284,6 +284,10 @@ def test_refusal_of_every_address_is_a_failure_of_the_service(reply: str, discon
         "550 Mailing to remote domains not supported",
         "550 Delivery is not allowed to this address",
         "550 Domain shop.example has exceeded the max emails per hour",
+        "550 not local host example.com, not a gateway",
+        "550 Daily sending quota reached",
+        "550 Too many messages this hour",
+        "553 sorry, that domain isn't in my list of allowed rcpthosts",
         "551 User not local",
         "552 Too many recipients",
         "553 sorry, that domain isn't in my list of allowed rcpthosts (#5.7.1)",
@@ -292,6 +296,20 @@ def test_refusal_of_every_address_is_a_failure_of_the_service(reply: str, discon
 def test_server_that_accepts_only_the_shop_address_is_a_failure_of_the_service(reply: str) -> None:
     with pytest.raises(Transient):
         send_with_replies(email_request(), **{"ada@example.com": reply})
+
+
+def test_server_that_stops_relaying_in_unknown_words_loses_no_email() -> None:
+    with smtp_server() as smtp, closing(notifier(smtp)) as mail:
+        mail.notify(email_request())
+        smtp.replies |= {"RCPT": "550 Weiterleitung verboten", "orders@shop.example": "250 OK"}
+        with pytest.raises(Transient):
+            mail.notify(email_request("grace@example.org"))
+        assert smtp.recipients == ["ada@example.com"]
+
+
+def test_the_customer_domain_does_not_look_like_a_refused_login() -> None:
+    replies = {"ada@author.example": "550 The domain Author.example has no MX record"}
+    assert send_with_replies(email_request("ada@author.example"), **replies) == Refused(code="smtp_550")
 
 
 @pytest.mark.parametrize("command", ["MAIL", "RCPT"])
