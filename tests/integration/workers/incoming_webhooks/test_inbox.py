@@ -26,6 +26,8 @@ from orderwright.workers.incoming_webhooks.inbox import (
 from tests.kit.contracts.store_helpers import HOUR, claim, enqueue, run_key, settle
 from tests.kit.shop.faulty_stores import FaultyPostgres
 
+CLOCK = "orderwright.workers.incoming_webhooks.inbox.monotonic"
+
 
 class Inbox:
     def __init__(self, store: FaultyPostgres) -> None:
@@ -40,6 +42,16 @@ class Inbox:
     def _ask_provider(self, webhook: WebhookEvent) -> str:
         self.lookups.append(webhook.id)
         raise Transient("no response from \udc80")
+
+    def use_custom_provider(self) -> None:
+        """Find orders only by their bound payments."""
+        orders_of = FeatureTables(self.store).payment_bindings.orders_of
+
+        def find_order(webhook: WebhookEvent) -> str:
+            self.lookups.append(webhook.id)
+            return orders_of([webhook.payment]).get(webhook.payment, "")
+
+        self.processor._bound_orders, self.processor._find_order = orders_of, find_order
 
     def add_pending_payments(self, *order_ids: str) -> None:
         enqueue(self.store, *(run_key(order_id, Step.AUTHORIZE) for order_id in order_ids))
@@ -61,6 +73,10 @@ def inbox(database: str) -> Iterator[Inbox]:
 def webhook(order_id: str, operation: str = ":auth:1") -> WebhookEvent:
     key = order_id + operation
     return WebhookEvent(service=SERVICES, id=key, kind="look_again", about=key, order_id=order_id)
+
+
+def payment_webhook(payment: str) -> WebhookEvent:
+    return WebhookEvent(service="acme", id=payment, kind="webhook", about=payment, payment=payment)
 
 
 def count_statements(action: Callable[[], object]) -> int:
@@ -100,9 +116,55 @@ def test_an_early_webhook_takes_effect_once_its_call_is_recorded(inbox: Inbox) -
     assert (inbox.woken, inbox.unprocessed()) == ([(Step.AUTHORIZE, "o1")], set())
 
 
+@pytest.mark.parametrize("ends_during_batch", [False, True])
+def test_an_early_webhook_waits_until_its_payment_is_bound(inbox: Inbox, ends_during_batch: bool) -> None:
+    def end_call() -> None:
+        FeatureTables(inbox.store).payment_bindings.bind("p1", "o1")
+        settle(inbox.store, call, "answered", due_in=HOUR)
+
+    inbox.use_custom_provider()
+    enqueue(inbox.store, run_key("o1", Step.AUTHORIZE))
+    call = claim(inbox.store, run_key("o1", Step.AUTHORIZE), inbox.holder)
+    inbox.table.add(payment_webhook("p1"))
+    inbox.processor.process_batch()
+    assert inbox.store.sql("SELECT attempts, followed_at, due_at < now() + interval '1 s' FROM hints") == [
+        (0, None, True)
+    ]
+    if ends_during_batch:
+        inbox.processor._bound_orders = lambda _payments: end_call() or {}
+    else:
+        end_call()
+    inbox.make_due()
+    inbox.processor.process_batch()
+    assert (inbox.woken, inbox.unprocessed()) == ([(Step.AUTHORIZE, "o1")], set())
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param("UPDATE step_runs SET first_tried_at = now()", id="a later call"),
+        pytest.param("UPDATE step_runs SET due_at = now()", id="a later poll"),
+        pytest.param("UPDATE hints SET received_at = now() - interval '51 s'", id="a dead worker"),
+    ],
+)
+def test_a_webhook_about_another_sale_ends_quietly_after_one_lookup(inbox: Inbox, change: str) -> None:
+    inbox.use_custom_provider()
+    enqueue(inbox.store, run_key("o1", Step.AUTHORIZE))
+    claim(inbox.store, run_key("o1", Step.AUTHORIZE), inbox.holder)
+    inbox.store.sql("UPDATE step_runs SET (first_tried_at, due_at) = (now() - interval '1 h', now() - interval '1 h')")
+    inbox.table.add(payment_webhook("other"))
+    inbox.processor.process_batch()
+    assert (inbox.lookups, inbox.unprocessed()) == ([], {"other"})
+    inbox.store.sql(change)
+    inbox.make_due()
+    inbox.processor.process_batch()
+    assert (inbox.lookups, inbox.unprocessed()) == (["other"], set())
+    assert [finding.state for finding in incoming_webhooks(inbox.table.counts())] == ["ok"]
+
+
 def test_the_processor_pauses_briefly_only_after_it_has_postponed_a_webhook(inbox: Inbox) -> None:
     def pause_at(second: float) -> float:
-        with patch("orderwright.workers.incoming_webhooks.inbox.monotonic", return_value=second):
+        with patch(CLOCK, return_value=second):
             return inbox.processor._poll()
 
     assert pause_at(0) == POLL_INTERVAL_S
@@ -133,7 +195,16 @@ def test_a_malformed_key_does_not_fail_its_batch(inbox: Inbox, number: str, is_r
     assert inbox.unprocessed() == ({malformed.id} if is_retried else set())
 
 
-def test_a_batch_asks_the_provider_about_only_one_unknown_payment(inbox: Inbox) -> None:
+def test_webhooks_about_unknown_payments_are_claimed_once_if_lookups_are_fast(inbox: Inbox) -> None:
+    inbox.use_custom_provider()
+    inbox.table.add(*(payment_webhook(f"p{number}") for number in range(250)))
+    with patch(CLOCK, return_value=0):
+        assert list(iter(inbox.processor.process_batch, 0)) == [100, 100, 50]
+    assert (len(inbox.lookups), inbox.unprocessed()) == (250, set())
+
+
+def test_a_batch_ends_after_a_slow_lookup(inbox: Inbox, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(CLOCK, lambda: len(inbox.lookups))  # each lookup takes a second
     ids = {f"evt_{number}" for number in range(3)}
     inbox.add_pending_payments("o1")
     inbox.table.add(*(WebhookEvent(service="stripe", id=id_, kind="refund", about="re", payment="pi") for id_ in ids))
