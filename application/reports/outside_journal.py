@@ -259,7 +259,8 @@ class _Journal:
             collected = sum(amount for cause, amount in receipts if cause.position <= position)
             return min(taken_over, collected, payer.outside_payments(view).received)
         if view.process.shop.is_paid_later():
-            failed = sum(cash for order_id, cash in view.process.unpaid_replacements.items() if order_id in to_collect)
+            unpaid = view.process.unpaid_by_replacements()
+            failed = sum(cash for order_id, cash in unpaid.items() if order_id in to_collect)
             return min(max(0, taken_over - failed), _passed_on(view))
         return _passed_on(view)
 

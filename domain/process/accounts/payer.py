@@ -475,7 +475,7 @@ def _unpaid_by_replacements(view: OrderView) -> dict[str, int]:
     for credit in view.returns.credits:
         if credit.order_id != view.order_id:
             converted[credit.order_id] += parcel_cash.claimed_cash(view, credit)
-    return {**converted, **view.process.unpaid_replacements}
+    return {**converted, **view.process.unpaid_by_replacements()}
 
 
 def _claimed_cash(view: OrderView) -> int:

@@ -432,7 +432,8 @@ class ExcessKept(TimelineEvent, frozen=True, kw_only=True):
 class ReplacementUnpaid(TimelineEvent, frozen=True, kw_only=True):
     """The replacement `order_id` did not collect `amount` of this order's cash on delivery.
 
-    A later event for the same replacement includes the earlier ones.
+    A later event for the same replacement includes the earlier ones. The amount counts only up to `uncollected` in
+    the latest `ReplacementCashChanged`, because an earlier parcel may have arrived and collected the cash.
     """
 
     order_id: str

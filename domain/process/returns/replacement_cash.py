@@ -28,15 +28,15 @@ def report_replacement_cash(
 
 def _uncollected(view: OrderView, known: Mapping[str, OrderView]) -> int:
     """Return the cash that the replacement has neither collected nor passed on."""
-    if _is_collected_by_earlier_replacement(view, known):
+    if _is_collected_by_found_parcel(view, known):
         return 0
     awaited = sum(cash for number, cash in parcel_cash.shares(view).items() if payer.is_awaited_parcel(view, number))
     return awaited + parcel_cash.cancelled_unpaid(view) + sum(payer.unpaid_cash(view).values())
 
 
-def _is_collected_by_earlier_replacement(view: OrderView, known: Mapping[str, OrderView]) -> bool:
-    """Return whether the cash comes from the parcel of another replacement that was delivered after all."""
+def _is_collected_by_found_parcel(view: OrderView, known: Mapping[str, OrderView]) -> bool:
+    """Return whether the cash comes from a parcel of an earlier order that was delivered after all."""
     original = known.get(view.returns.link.order_id) if view.returns.link else None
-    if not (original and original.returns.link):
+    if original is None:
         return False
-    return view.order_id in unneeded_replacements(original) or _is_collected_by_earlier_replacement(original, known)
+    return view.order_id in unneeded_replacements(original) or _is_collected_by_found_parcel(original, known)

@@ -98,3 +98,54 @@ def test_the_advice_names_the_cash_that_a_replacement_collected_again(shop):
     shop.ship("again")
     correct(shop, 1)
     assert "may have paid EUR 15.00 on delivery twice" in advice(shop, "again")
+
+
+def reship(shop, order_id, new_id, parcel=1):
+    shop.fill(cup=1, pot=1)
+    shop.do(c.ResolveParcel(order_id, parcel=parcel, problem="lost", resolution="replace", replacement_id=new_id))
+    shop.do(c.ShipParcel(new_id))
+
+
+def paid_and_due(shop):
+    """Return both amounts of the balance, after checking that the sales report agrees with them."""
+    money = balance(shop.view("o1"))
+    assert sum(total for (total,) in sales(shop.store, "total")) == money.paid + money.due
+    return money.paid, money.due
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["found first", "claimed first"])
+@pytest.mark.parametrize("found", ["o1", "second"])
+def test_a_refused_replacement_does_not_cancel_the_cash_that_a_found_parcel_collected(shop, found, step):
+    lose(shop, 1, "replace", replacement_id="second")
+    shop.do(c.ShipParcel("second"))
+    reship(shop, "second", "third")
+    shop.do(c.RecordDelivery("o1", parcel=2, outcome="lost", correct=True))
+    reship(shop, "o1", "other", parcel=2)
+    shop.do(c.RecordDelivery("other", parcel=1, outcome="delivered"))
+    commands = [
+        c.RecordDelivery(found, parcel=1, outcome="delivered", correct=True),
+        c.ResolveParcel("third", problem="returned", resolution="none", restock=True),
+    ]
+    for command in commands[::step]:
+        shop.do(command)
+    assert paid_and_due(shop) == (5500, 0)
+    shop.do(c.RecordDelivery(found, parcel=1, outcome="lost", correct=True))
+    assert paid_and_due(shop) == (4000, 0)
+
+
+def test_a_command_does_not_overwrite_cash_that_an_earlier_replacement_has_just_collected(shop, monkeypatch):
+    read = shop.store.read_orders
+    deliveries = [c.RecordDelivery("second", parcel=1, outcome="delivered", correct=True)]
+
+    def read_then_deliver(order_ids):
+        events = read(order_ids)
+        if deliveries and list(order_ids) == ["second"]:
+            shop.do(deliveries.pop())
+        return events
+
+    lose(shop, 1, "replace", replacement_id="second")
+    shop.do(c.ShipParcel("second"))
+    reship(shop, "second", "third")
+    monkeypatch.setattr(shop.store, "read_orders", read_then_deliver)
+    shop.handler.execute(c.RecordDelivery("third", parcel=1, outcome="returned"), actor="staff")
+    assert (deliveries, paid_and_due(shop)) == ([], (5500, 0))

@@ -202,8 +202,10 @@ def _undelivered(model: OrderModel, events: list[Event]) -> int:
     by_replacement = Counter[str]()
     for row in refunds:
         by_replacement[row["order_id"]] += _withheld(model, row)
+    uncollected = {row["order_id"]: row["uncollected"]["amount"] for row in _own(events, "ReplacementCashChanged")}
     for row in _own(events, "ReplacementUnpaid"):
-        by_replacement[row["order_id"]] = row["amount"]["amount"]
+        amount = row["amount"]["amount"]
+        by_replacement[row["order_id"]] = min(amount, uncollected.get(row["order_id"], amount))
     return undelivered + min(of_reshipped, by_replacement.total())
 
 
