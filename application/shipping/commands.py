@@ -33,7 +33,7 @@ from orderwright.domain.process.payments.cash_on_delivery import report_unpaid_r
 from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.returns import found_parcels
-from orderwright.domain.process.shipping import departures, picking
+from orderwright.domain.process.shipping import departures, short_picks
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship
 from orderwright.domain.process.shipping.goods_checks import dismiss_needless_counts
 from orderwright.domain.process.shipping.parcel_notices import cancelled_boxes_notice, shipping_notice
@@ -319,7 +319,9 @@ class ReportShortPick(WarehouseReport):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         parcel = departures.require_parcel(view, self._number(view))
         require_bundles(view, self.lines, by_line(parcel.units), "in the parcel")
-        return picking.record_short_pick(view, self._number(view), as_units(view, self.lines), context.actor, context)
+        return short_picks.record_short_pick(
+            view, self._number(view), as_units(view, self.lines), context.actor, context
+        )
 
     def effect(self, change: Transition) -> Effect:
         view = change.before

@@ -21,7 +21,7 @@ from orderwright.domain.process.manager import failures
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.shipping.departures import record_shipped, require_parcel
 from orderwright.domain.process.shipping.goods_checks import added_units
-from orderwright.domain.process.shipping.picking import units_in
+from orderwright.domain.process.shipping.short_picks import units_in
 from orderwright.domain.process.stock.parcel_contents import create_parcel
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, add_units, common_units, subtract_units

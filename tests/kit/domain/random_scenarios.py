@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, mark_shipped
-from orderwright.domain.process.shipping import picking
+from orderwright.domain.process.shipping import short_picks
 from tests.kit.domain.random_orders import STREAMS, new_order, with_random_options
 from tests.kit.domain.simulation import SKUS, Pipeline
 
@@ -104,7 +104,7 @@ def short_pick(shop: Pipeline, rng: Random) -> None:
         shop.report(
             order_id,
             number,
-            picking.record_short_pick,
+            short_picks.record_short_pick,
             missing=[replace(item, quantity=1) for item in parcel.units[:1]],
         )
 

@@ -13,7 +13,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, Service
 from orderwright.domain.process import Policy, mark_shipped, steps
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.shipping import picking
+from orderwright.domain.process.shipping import picking, short_picks
 from orderwright.domain.values import Money, Units
 from tests.kit.domain.example_order import CUPS_NORTH, POTS_NORTH, captured, make_shop, place, receive_stock, work_until
 from tests.kit.domain.simulation import START, Pipeline
@@ -103,7 +103,7 @@ def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> No
 
 def test_short_pick_writes_off_unallocated_stock() -> None:
     shop = run_until_picking(shop_with_order("person", cups=9))
-    shop.report("o1", 1, picking.record_short_pick, missing=[CUP])
+    shop.report("o1", 1, short_picks.record_short_pick, missing=[CUP])
     assert shop.stock(CUPS_NORTH) == stocks.Stock(on_hand=2, allocated=2, allocations={"o1+1": 2})
     shop.run_until_idle()
     assert [backorder.units.quantity for backorder in shop.views["o1"].order.backorders] == [1]
@@ -114,7 +114,7 @@ def test_short_pick_cannot_exceed_the_parcel_contents() -> None:
     for line, quantity in ((1, 4), (3, 1)):
         missing = [Units(line=line, sku="", quantity=quantity)]
         with pytest.raises(CommandRefused, match=f"of line {line}"):
-            picking.record_short_pick(view, 1, missing, "joe", steps.Context(now=shop_time(view)))
+            short_picks.record_short_pick(view, 1, missing, "joe", steps.Context(now=shop_time(view)))
 
 
 def shop_time(view: processes.OrderView) -> Any:
