@@ -114,6 +114,10 @@ class WarehouseReport(OrderCommand):
 class ShipParcel(WarehouseReport):
     """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel.
 
+    If a warehouse service has the parcel, the shipped units move to a new parcel instead, and the service keeps the
+    rest. They do not count again when the service reports their box. A part that has the same `lines` as an earlier
+    one needs its own `tracking`, or it counts as a repetition.
+
     Report what was shipped, even if the parcel was cancelled or units were removed from it. Units that the order
     still has to ship then do not ship again. A second report with other data is refused, unless it adds such units
     or the first tracking number, or is a correction. The customer is told that first number.
@@ -186,7 +190,7 @@ class ShipParcel(WarehouseReport):
         return with_count_check(view, number, report, context)
 
     def effect(self, change: Transition) -> Effect:
-        number = self._number(change.before)
+        number = self._shipped_number(change)
         if not change.find(fulfillments.HandedOver) and not change.find(fulfillments.SentAnyway):
             return Effect(parcel=number)
         accepted = owed_surplus(change.after).get(number, ()) if change.find(fulfillments.SentAnyway) else ()
@@ -201,7 +205,8 @@ class ShipParcel(WarehouseReport):
         number = self._number(change.before)
         if change.before.fulfillments[number].has_left():
             return []
-        return [reason_not_to_ship(change.before, number) or shipping_notice(change.after, number)]
+        notice = shipping_notice(change.after, self._shipped_number(change))
+        return [reason_not_to_ship(change.before, number) or notice]
 
     def notice(self, after: OrderView) -> str:
         times = {number: parcel.as_shipped().left_at for number, parcel in after.fulfillments.items()}
@@ -211,11 +216,11 @@ class ShipParcel(WarehouseReport):
         _, latest = max(left)
         return join("; ", filter(None, [shipping_notice(after, self.parcel or latest), cancelled_boxes_notice(after)]))
 
-    def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        if not super().matches(earlier, context):
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        number = self._shipped_number(earlier)
+        if not any(earlier.find(kind, fulfillment_stream(earlier.before.order_id, number)) for kind in self.records):
             return False
-        number = self._number(earlier.before)
-        before = earlier.before.fulfillments[number]
+        before = earlier.before.fulfillments[self._number(earlier.before)]
         after = earlier.after.fulfillments[number]
         if mark_shipped.has_other_tracking(after, self.tracking, self.carrier):
             return False
@@ -223,6 +228,11 @@ class ShipParcel(WarehouseReport):
         requested = as_units(earlier.before, self.lines) or contents
         current = mark_shipped.with_current_lines(earlier.after, number, requested)
         return by_line(current) == by_line(after.shipped_units())
+
+    def _shipped_number(self, change: Transition) -> int:
+        """Return the number of the parcel that left, which is a new one if a warehouse service keeps the rest."""
+        splits = change.find(fulfillments.UnitsSplitOff, self._stream(change.before))
+        return next((split.parcel for split in splits if split.parcel), self._number(change.before))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,18 +13,20 @@ from orderwright.domain import order as orders
 from orderwright.domain.bundles import loose_components, require_whole, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import editing
+from orderwright.domain.outside import ShippedBox
 from orderwright.domain.process.core.check_requests import questioned_units, request_check
 from orderwright.domain.process.core.context import Changes, Context, after, on_box, on_fulfillment, on_order, release
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.process.shipping.boxes import ship_box
 from orderwright.domain.process.shipping.departures import record_shipped, require_parcel
 from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.process.shipping.short_picks import units_in
 from orderwright.domain.process.stock.parcel_contents import create_parcel
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, add_units, common_units, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 
 def report_shipment(  # noqa: PLR0913 - one argument per report field
@@ -39,10 +41,14 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
 ) -> Changes:
     """Mark the parcel as shipped. With `units`, ship exactly those and move the rest to a new parcel.
 
+    If a warehouse service was asked to ship the parcel, the shipped units move instead, so the rest keeps its pick.
+
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
     bundles = view.placed.bundles
+    if _is_earlier_box(view, number, tracking, units):
+        return ()
     units = with_current_lines(view, number, units)
     units = units_in(parcel.reportable_units(), units)  # refuses units that the parcel has never had
     left_out = _additions_left_out(view, number, units)
@@ -57,6 +63,9 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
         _require_same_shipment(number, parcel, tracking, carrier, units)
     elif units and not parcel.stood_down:
         remaining = subtract_units(parcel.units, units)
+        if parcel.last_pick and remaining and remaining != parcel.units:
+            box = ShippedBox(id="", units=units, tracking=tracking, carrier=carrier)
+            return ship_box(view, number, parcel.last_pick, box, context, by=by)
         if remaining:
             changes = _split(view, number, remaining, context)
     changes += record_shipped(
@@ -115,6 +124,23 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     is_other_number = tracking not in {"", shown.tracking}
     is_other_carrier = carrier.casefold() not in {"", shown.carrier.casefold()}
     return is_other_number or is_other_carrier
+
+
+def _is_earlier_box(view: OrderView, number: int, tracking: str, units: Sequence[Units]) -> bool:
+    """Return whether a report repeats a box that left ahead of the parcel. Refuse one that contradicts such a box."""
+    parcel = view.fulfillments[number]
+    if not tracking:
+        return any(by_line(box.units) == by_line(units) for box in parcel.boxes)
+    same_number = [box for box in parcel.boxes if tracking in view.fulfillments[box.parcel].tracking_numbers()]
+    if any(by_line(box.units) == by_line(units) for box in same_number):
+        return True
+    if same_number and tracking != parcel.tracking:
+        raise CommandRefused(
+            f"parcel {same_number[0].parcel} is already recorded as shipped with {tracking}; repeat its lines, or "
+            "enter the tracking number of the other box",
+            field="tracking",
+        )
+    return False
 
 
 def _removed_components(view: OrderView, number: int) -> list[Units]:

@@ -24,6 +24,7 @@ FAMILIES = {
     "returned_goods_items": ["restock-claim-N", "restock-parcel-N"],
     "kept_charges_items": ["kept-charges"],
     "found_parcel_items": ["found-N", "found-original"],
+    "unexpected_box_items": ["box-N-N"],
     "voided_label_items": ["voided-label-N"],
     "label_file_items": ["label-file-N-N"],
     "change_items": ["shop-N"],

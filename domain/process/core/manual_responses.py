@@ -54,7 +54,7 @@ def pick_accepted(_view: OrderView, _key: JobKey, reference: str, _context: Cont
 
 
 def stood_down(view: OrderView, key: JobKey, _reference: str, _context: Context) -> outside.Answer:
-    return outside.PickStoodDown(reference=view.fulfillments[key.part].pick)
+    return outside.StoodDownManually(reference=view.fulfillments[key.part].pick)
 
 
 def parcel_accepted(_view: OrderView, _key: JobKey, reference: str, context: Context) -> outside.Answer:

@@ -16,6 +16,7 @@ from orderwright.domain.process.payments import timing
 from orderwright.domain.process.providers.waiting import waits_for
 from orderwright.domain.process.scheduling.builders import job_for, step_job
 from orderwright.domain.process.scheduling.payments import needs_reauthorization
+from orderwright.domain.process.shipping.boxes import awaits_last_poll, has_unexpected_box
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.text_changes import service_has_old_texts
 from orderwright.domain.process.shipping.tracking import check_after_hold, final_check, label_polls
@@ -41,11 +42,13 @@ def parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield job_of(view, Step(parcel.open), number, parcel.open_ordinal())
             if parcel.under_way():  # the pending call only refunds an unused label
                 yield step_job(view, Step.DELIVER, number)
+        elif parcel.needs_last_poll and awaits_last_poll(view, number):
+            yield _warehouse_job(view, Step.SHIP, number, parcel.picks)
         elif parcel.stood_down or parcel.handed_over:
             yield from _follow_up_jobs(view, number, parcel)
         elif parcel.picking:
             yield _picking_job(view, number, parcel)
-        elif not (blocked or progress.blocks(view, "dispatch", number)):
+        elif not (blocked or has_unexpected_box(view) or progress.blocks(view, "dispatch", number)):
             job = _dispatch_job(view, number, parcel)
             # If an authorization allows only one capture, parcel 2 waits until parcel 1 is paid, and gets a new one.
             needs_own_authorization = job.key.step in DISPATCH_STEPS and view.payment.one_capture
@@ -61,8 +64,9 @@ def return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def awaits_parcel_call(view: OrderView) -> bool:
-    """Return whether any parcel has a pending call, or a pick that is still to be cancelled."""
-    return any(parcel.open or _must_cancel_pick(view, parcel) for parcel in view.fulfillments.values())
+    """Return whether any parcel has a pending call, or a pick that is still to be cancelled or polled a last time."""
+    parcels = view.fulfillments.items()
+    return any(parcel.open or _must_cancel_pick(view, parcel) or awaits_last_poll(view, n) for n, parcel in parcels)
 
 
 def final_label_checks(view: OrderView, parcels: Iterable[int]) -> list[DesiredJob]:

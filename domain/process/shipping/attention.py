@@ -10,7 +10,7 @@ from orderwright.domain.process.accounts.balance import kept_debts
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.attention import collect_actions
-from orderwright.domain.process.shipping import goods_checks, surplus
+from orderwright.domain.process.shipping import boxes, goods_checks, surplus
 from orderwright.domain.text import Text
 from orderwright.domain.values import Units, common_units, subtract_units
 
@@ -70,6 +70,27 @@ def _surplus_items(view: OrderView) -> Iterator[Item]:
             action=advice + " If you counted the order's unpaid SKUs while they were packed, count them again.",
             actions=(*actions, dismiss, *_surplus_recounts(view)),
         )
+
+
+def unexpected_box_items(view: OrderView) -> Iterator[Item]:
+    for number in view.fulfillments:
+        for key, box in boxes.unexpected_boxes(view, number).items():
+            report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT)
+            name = f"{box.box} ({box.tracking})" if box.tracking else box.box
+            yield Item(
+                kind=Kind.PARCEL_CHECK,
+                key=key,
+                tag=f"unexpected box of parcel {number}",
+                problem=Text(
+                    f"The warehouse's box {name} does not match parcel {number}: it has ", format_units(box.units)
+                ),
+                action="Ask the warehouse what left. Report the ordered goods that are not recorded as shipped, and "
+                "count the stock of any others. Then dismiss this item, so that the order can request shipments again.",
+                actions=(
+                    replace(report, needs_tracking=bool(box.tracking), then_dismiss=True),
+                    dismiss_action(view, key),
+                ),
+            )
 
 
 def voided_label_items(view: OrderView) -> Iterator[Item]:

@@ -201,7 +201,8 @@ def _instead_of_request(view: OrderView, key: JobKey, result: StepResult, former
     now = context.now
     if waiting.only_tracks(key):  # the query `job_counts` finds these jobs by their stored reason
         return StepResult(again_after=_MAX_WAIT, wait_reason=f"only the former carrier, {former}, can track the label")
-    if key.step is Step.SHIP:  # the parcel can go to another service only after staff have cancelled its pick
+    if key.step is Step.SHIP and view.fulfillments[key.part].picking:
+        # The parcel can go to another service only after staff have cancelled its pick.
         changes = on_fulfillment(view, key.part, StartStandDown(at=now))
         return StepResult(changes=changes, failed="" if changes else f"ask {former}, and record the shipment")
     if key.step is Step.STAND_DOWN or is_open(view, key):
@@ -209,6 +210,8 @@ def _instead_of_request(view: OrderView, key: JobKey, result: StepResult, former
     if key.step is Step.HAND_OVER:  # the parcel gets a new label
         return StepResult(changes=on_fulfillment(view, key.part, RecordLabelVoided(at=now)))
     response: outside.Answer = outside.Refused(code=outside.PROVIDER_CHANGED)
+    if key.step is Step.SHIP:  # the last poll; staff have recorded the boxes that left
+        response = outside.PickStatus(status="picking", at=now)
     if key.step is Step.DELIVER:  # staff have recorded the parcels that left
         response = outside.ParcelStatus(status="in_transit", at=now)
     conclude = DEFINITIONS[key.step].conclude

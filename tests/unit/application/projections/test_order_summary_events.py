@@ -21,6 +21,7 @@ IGNORED = {
     *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
     "StockReserved",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
+    "UnexpectedBoxReported",
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
     *("ParcelPrinted", "PrintoutsDiscarded", "ContactChanged", "EmailResendRequested", "LabelRateRefused"),
     *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared", "AmountNoticePrepared"),
