@@ -16,6 +16,7 @@ from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
+from orderwright.domain.process.shipping.boxes import awaits_last_poll
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.label_holds import release_label_hold
 from orderwright.domain.process.shipping.surplus import owed_surplus
@@ -72,7 +73,7 @@ def _require_movable(view: OrderView, number: int) -> None:
         raise CommandRefused(
             f"the customer expects to collect parcel {number} at {parcel.warehouse()}, so it cannot be moved"
         )
-    if parcel.open or order.cancelling or order.editing or owed_surplus(view):
+    if parcel.open or awaits_last_poll(view, number) or order.cancelling or order.editing or owed_surplus(view):
         raise CommandRefused(
             f"parcel {number} is waiting for a change of the order, or for the carrier or warehouse to respond; "
             "try again later",

@@ -48,7 +48,7 @@ def parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield from _follow_up_jobs(view, number, parcel)
         elif parcel.picking:
             yield _picking_job(view, number, parcel)
-        elif not (blocked or has_unexpected_box(view) or progress.blocks(view, "dispatch", number)):
+        elif not (blocked or progress.blocks(view, "dispatch", number)) and not has_unexpected_box(view):
             job = _dispatch_job(view, number, parcel)
             # If an authorization allows only one capture, parcel 2 waits until parcel 1 is paid, and gets a new one.
             needs_own_authorization = job.key.step in DISPATCH_STEPS and view.payment.one_capture
