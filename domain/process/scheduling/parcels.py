@@ -65,8 +65,9 @@ def return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 def awaits_parcel_call(view: OrderView) -> bool:
     """Return whether any parcel has a pending call, or a pick that is still to be cancelled or polled a last time."""
-    parcels = view.fulfillments.items()
-    return any(parcel.open or _must_cancel_pick(view, parcel) or awaits_last_poll(view, n) for n, parcel in parcels)
+    if any(awaits_last_poll(view, number) for number in view.fulfillments):
+        return True
+    return any(parcel.open or _must_cancel_pick(view, parcel) for parcel in view.fulfillments.values())
 
 
 def final_label_checks(view: OrderView, parcels: Iterable[int]) -> list[DesiredJob]:
