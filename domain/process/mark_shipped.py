@@ -63,7 +63,9 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
         _require_same_shipment(number, parcel, tracking, carrier, units)
     elif units and not parcel.stood_down:
         remaining = subtract_units(parcel.units, units)
-        if parcel.last_pick and remaining and remaining != parcel.units:
+        # After a restore, the service may have confirmed that the parcel itself has left, so its pick has no rest.
+        service_keeps_rest = parcel.last_pick and number not in view.process.recovery.shipped
+        if service_keeps_rest and remaining and remaining != parcel.units:
             box = ShippedBox(id="", units=units, tracking=tracking, carrier=carrier)
             return ship_box(view, number, parcel.last_pick, box, context, by=by)
         if remaining:
