@@ -199,12 +199,18 @@ class CountHistory:
     def _units_on_pick_list(self, count: CountStock, at: datetime) -> int:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
-        A count that includes the packed parcels still misses one that has left without a report.
+        A count that includes the packed parcels still misses one that has left without a report. That causes no doubt
+        for a warehouse service that gives departure times, because its report then corrects a dated count.
         """
+        is_corrected_by_reports = (
+            count.is_dated() and count.packed_included and not self._context.stock[count.stream()].lacks_departure_time
+        )
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
+            if parcel.pick and is_corrected_by_reports:
+                continue
             is_held_box = not parcel.stood_down and (parcel.packed or is_on_paper(parcel))
             if (parcel.picking or is_held_box) and not parcel.has_left():
                 added = 0 if count.packed_included else by_sku(parcel.packed).get(sku, 0)

@@ -133,9 +133,14 @@ class Release(StockCommand, frozen=True, kw_only=True):
 
 
 class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
-    """Deduct a parcel's allocated units from the stock on hand."""
+    """Deduct a parcel's allocated units from the stock on hand. `left_at` is its departure time, if that is known.
+
+    A count since the departure has already deducted the units, so they are added back first. For example, 2 of 100 cups
+    leave, a count finds 98, and then the shipment is reported. The stock stays at 98.
+    """
 
     fulfillment_id: str
+    left_at: datetime | None = None
 
     def decide(self, stock: Stock) -> Sequence[StockEvent]:
         allocated = stock.allocations.get(self.fulfillment_id, 0)
@@ -145,7 +150,14 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
                 field="quantity",
                 code="insufficient_stock",
             )
-        return [StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated)] if allocated else []
+        if not allocated:
+            return []
+        shipped = StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated, at=self.left_at)
+        if self.left_at and stock.counted_at and self.left_at <= stock.counted_at:
+            # With the count's time, the correction is no movement after any count that can still be recorded.
+            reason = "shipped before the count"
+            return [StockAdjusted(quantity=allocated, reason=reason, by="warehouse", at=stock.counted_at), shipped]
+        return [shipped]
 
 
 class Adjust(StockCommand, frozen=True, kw_only=True):

@@ -103,8 +103,8 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(Text("a later count, of ", event.counted_at, ", is already recorded"), field="at")
-        # A shipment has no time of its own. The other events without one move no stock.
-        happened_at = recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)
+        # A shipment may lack a time of its own. The other events without one move no stock.
+        happened_at = (event.at or recorded_at) if isinstance(event, StockShipped) else getattr(event, "at", at)
         if happened_at <= at:
             continue
         since.update(movements(event))

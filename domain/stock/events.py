@@ -64,11 +64,14 @@ class AllocationReleased(Event, frozen=True, kw_only=True):
     quantity: int
 
 
-class StockShipped(Event, frozen=True, kw_only=True):
-    """Allocated units were shipped, reducing the quantity on hand."""
+class StockShipped(Event, frozen=True, kw_only=True, omit_defaults=True):
+    """Allocated units were shipped, reducing the quantity on hand. `at` is when they left, if the warehouse said so."""
+
+    SCHEMA: ClassVar[int] = 2
 
     fulfillment_id: str
     quantity: int
+    at: datetime | None = None
 
 
 class StockAdjusted(Event, frozen=True, kw_only=True):
@@ -99,6 +102,7 @@ class StockCounted(Event, frozen=True, kw_only=True):
 class StockCountRequested(Event, frozen=True, kw_only=True):
     """The quantity on hand may be too high, because units of the transfer `delivery` may have been booked twice.
 
+    An empty `delivery` means that the cause is a warehouse service's short pick.
     The needs-attention list has a stock check until staff record a count that they took at or after `at`.
     """
 
