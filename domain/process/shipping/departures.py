@@ -13,6 +13,7 @@ and what physically happened takes precedence:
 """
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
@@ -55,11 +56,12 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     tracking: str,
     carrier: str,
     units: Sequence[Units] = (),
+    left_at: datetime | None = None,
 ) -> Changes:
     """Mark the parcel as shipped, deduct its stock, and answer its open checks. Raises `CommandRefused`.
 
     `units` is everything that left, which includes the planned contents. It is empty if the report lists no units. The
-    parcel then counts as shipped with its latest contents.
+    parcel then counts as shipped with its latest contents. `left_at` is the departure time, if the report has one.
     """
     parcel = require_parcel(view, number)
     unplanned = _unplanned_units(parcel, units)
@@ -73,12 +75,13 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 
     if not parcel.needs_label() and tracking == pickup_reference(view, number):
         tracking = ""  # the warehouse service repeated the value from the request
-    report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now, unplanned=unplanned)
+    at = left_at or context.now
+    report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=at, unplanned=unplanned)
     changes = on_fulfillment(view, number, report)
 
     has_allocation = not (parcel.has_left() or parcel.stood_down)
     if has_allocation:
-        changes += deduct_allocated(view, number, context)
+        changes += deduct_allocated(view, number, context, left_at)
         changes += _release_label_hold(view, number, by, context)
         changes += release_label_hold(view, number, by, context)
         changes += check_service_shipment(view, number, context)
@@ -97,9 +100,9 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     return changes + _confirm_contents(view, shipped, number, by, context)
 
 
-def deduct_allocated(view: OrderView, number: int, context: Context) -> Changes:
+def deduct_allocated(view: OrderView, number: int, context: Context, left_at: datetime | None = None) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
-    shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number))
+    shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number), left_at=left_at)
     return on_stocks(context, [(stream, shipped) for stream in sorted(view.parcel_stock(number))])
 
 
