@@ -30,6 +30,11 @@ def is_code(text: str) -> bool:
     return _CODE.fullmatch(text) is not None
 
 
+def is_address_code(code: str) -> bool:
+    """Return whether a service's code, such as `address_invalid` or `ADDRESS.VERIFY.FAILURE`, is about the address."""
+    return "address" in code.lower()
+
+
 def code_in_words(error: str) -> str:
     """Spell a service's code, such as `RATE.NOT_FOUND`, as words for staff. Any encrypted text after it is omitted."""
     error = error.removesuffix(f": {PLACEHOLDER}").removesuffix(f"; {PLACEHOLDER}")

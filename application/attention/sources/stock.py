@@ -70,22 +70,27 @@ class NeededTransfers(Source):
 
 
 class TransferCounts(Source):
-    """Stock levels that staff must count because of a transfer."""
+    """Stock levels that staff must count because of a transfer or a warehouse service's short pick."""
 
     kinds = frozenset({Kind.STOCK_CHECK})
 
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
         for row in self.context.rows.transfer_counts().page(request):
             count = Action(ActionName.COUNT_STOCK, warehouse=row.warehouse, sku=row.sku)
+            cause = "a short pick"
+            advice = "Ask the warehouse how many units it has, including those in open picks, and record that count."
+            if row.delivery:
+                cause = f"transfer {row.delivery}"
+                advice = "Count the SKU there, because some units of the transfer may have been booked twice."
             yield AttentionItem(
                 kind=Kind.STOCK_CHECK,
                 key=row.key,
                 problem=Text(
                     "The stock of ",
                     product(decode_id(row.sku)),
-                    f" at {row.warehouse} may be too high after transfer {row.delivery}",
+                    f" at {row.warehouse} may be too high after {cause}",
                 ),
-                action="Count the SKU there, because some units of the transfer may have been booked twice.",
+                action=advice,
                 actions=(count,),
                 command=count.command,
                 since=row.since,

@@ -21,6 +21,7 @@ from orderwright.domain.process.core.context import (
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.boxes import WAREHOUSE, matching_units
 from orderwright.domain.process.shipping.departures import require_parcel
+from orderwright.domain.process.shipping.pick_refusals import hold_for_refusal
 from orderwright.domain.process.stock.sourcing import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.text import Text, plural
@@ -34,9 +35,10 @@ def record_short_pick(
 ) -> Changes:
     """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
 
-    An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off. If the stock is
-    not tracked, or some of it stays recorded, the order avoids the SKU at this warehouse instead of asking for it
-    again. The other components of an incomplete bundle leave the parcel too, and stay in stock.
+    Staff report an empty shelf, so the SKU's unallocated stock is written off too. A warehouse service reports only
+    that it lacks these units, so staff are asked to count the rest. If the stock is not tracked, or some of it stays
+    recorded, the order avoids the SKU at this warehouse instead of asking for it again. The other components of an
+    incomplete bundle leave the parcel too, and stay in stock.
     """
     parcel = require_parcel(view, number)
     parcel_id = fulfillment_id(view.order_id, number)
@@ -62,20 +64,29 @@ def record_short_pick(
         lost = context.stock[stream].unallocated() if is_shelf_empty else reported
         write_off = stocks.Adjust(quantity=-lost, reason=SHORT_PICK, by=by, at=context.now)
         changes += on_stock(context, stream, write_off)
+        if not is_shelf_empty and context.stock[stream].is_tracked:
+            count = stocks.StockCountRequested(delivery="", at=context.now)
+            changes += on_stock(context, stream, stocks.Record(event=count))
     return changes + release(warehouse, parcel_id, intact, context)  # last, so that the write-off spares them
 
 
 def apply_reported_shortage(
     view: OrderView, number: int, missing: Sequence[Units], command: fulfillments.FulfillmentCommand, context: Context
 ) -> Changes:
-    """End the pick with `command` and record the service's short pick, except for units removed since the request."""
+    """End the pick with `command` and record the service's short pick, except for units removed since the request.
+
+    A report that names none of the requested units holds the order, because a new request would get the same answer.
+    """
     changes = on_fulfillment(view, number, command)
     if not changes:  # the response is already recorded
         return ()
     view = after(view, changes)
-    if still_missing := matching_units(view, view.fulfillments[number].units, missing):
-        changes += record_short_pick(view, number, still_missing, WAREHOUSE, context, is_shelf_empty=False)
-    return changes
+    parcel = view.fulfillments[number]
+    if still_missing := matching_units(view, parcel.units, missing):
+        return changes + record_short_pick(view, number, still_missing, WAREHOUSE, context, is_shelf_empty=False)
+    if matching_units(view, parcel.removed, missing):
+        return changes
+    return changes + hold_for_refusal(view, number, "short", context)
 
 
 def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units, ...]:

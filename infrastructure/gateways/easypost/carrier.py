@@ -17,7 +17,7 @@ from orderwright.application.diagnostics.logger import get_logger
 from orderwright.application.ports.shipping_labels import CarrierShipments, RateSurvey
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
-from orderwright.domain.outside_text import ExplainedRefusal, is_code, quote
+from orderwright.domain.outside_text import ExplainedRefusal, is_address_code, is_code, quote
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.values import format_money
 from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
@@ -269,6 +269,6 @@ def _log_refusal(key: str, rate: Rate, code: str) -> None:
 
 def _refusal(code: str, detail: str) -> outside.Refused:
     """Convert a rejection. The text of an address error is dropped, because it may quote the address."""
-    if code.startswith("ADDRESS."):
+    if is_address_code(code):
         return outside.Refused(code=code)
     return ExplainedRefusal(code=f"{outside.LABEL_UNAVAILABLE}{code}: {quote(detail)}")

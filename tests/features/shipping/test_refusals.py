@@ -33,7 +33,7 @@ def test_an_operator_decides_if_no_other_warehouse_has_the_goods(shop, policy):
     shop.submit(policy=policy)
     shop.advance(days=1)
     [item] = order_items(shop.view("o1"))
-    assert "logistics refused the parcel, and no other warehouse has the goods" in item.problem
+    assert "logistics refused the parcel (over capacity), and no other warehouse has the goods" in item.problem
     assert item.command == "orderwright orders release o1 --reason NO_WAREHOUSE"
     assert len(shop.world.requests(PickParcel)) == 1
 

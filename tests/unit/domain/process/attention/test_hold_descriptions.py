@@ -188,7 +188,7 @@ def test_a_voided_label_offers_a_report_of_the_shipment():
 def test_a_lack_of_warehouses_names_those_that_cannot_ship():
     excluded = replace(PLANNED.order, excluded=(("EAST", "cup"), ("WEST", "")))
     view = held(replace(PLANNED, order=excluded), HoldReason.NO_WAREHOUSE)
-    cause = "EAST lacks cup, WEST refused the parcel, and no other warehouse has the goods"
+    cause = "EAST lacks cup, WEST refused the parcel (rejected), and no other warehouse has the goods"
     assert hold_cause(view, "NO_WAREHOUSE") == cause
 
 
