@@ -20,9 +20,13 @@ from orderwright.adapters import (
     Units,
 )
 from orderwright.application.commands.result import ConfirmationRequired
+from orderwright.application.settings.loader import load
 from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock, HoldOrder, ReleaseOrder
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.events import PickRefused, StockAdjusted, StockShipped
+from tests.kit.web.browser import Browser
 
 ADDRESS = {"name": "Ada Winter", "street": "Torstr. 1", "postal_code": "10119", "city": "Berlin", "country": "DE"}
 NEW_ADDRESS = ChangeAddress("A", address=Address(**ADDRESS | {"street": "Torstr. 2"}))
@@ -194,6 +198,18 @@ def test_a_reason_that_is_free_text_is_only_in_the_encrypted_notes(shop, cli, ho
         tables = connection.execute("SELECT tablename FROM pg_tables WHERE schemaname = current_schema()").fetchall()
         for (table,) in tables:
             assert not connection.execute(f"SELECT 1 FROM {table} t WHERE t::text LIKE '%has moved%'").fetchall()
+
+
+def test_the_dashboard_shows_the_reason_and_the_request_for_a_count(shop):
+    shop.stop("rejected", "customs_data_missing")
+    with Runtime(load()[0]) as runtime:
+        dashboard = Dashboard(runtime)
+        browser = Browser(dashboard).open_startup_link(dashboard)
+        assert "customs data missing" in browser.get("/order/A").text
+        assert "customs data missing" in browser.get("/attention").text
+        shop.execute(ReleaseOrder("A"))
+        shop.report("short", missing=(Units(line=0, sku="cup", quantity=3),))
+        assert "after a short pick" in browser.get("/attention").text
 
 
 def test_a_rejection_without_a_code_is_not_an_acceptance(shop):
