@@ -132,7 +132,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
     order = view.order
     placed = view.placed
     listed: list[Units] = []  # each group is priced after the earlier ones, so that the prices add up to the total
-    visible = [p for _, p in sorted(view.fulfillments.items()) if p.units and _is_visible(p)]
+    visible = [p for p in view.parcels_by_departure().values() if p.units and _is_visible(p)]
     parcels = []
     for parcel in visible:
         parcels.append(_parcel(parcel, items(view, by_line(parcel.units), listed), tracking_url))
