@@ -59,7 +59,7 @@ EVENT_TYPES = (
     ),
     EventType(
         "parcel.tracking_corrected",
-        "Staff corrected the tracking number or the carrier of a shipped parcel.",
+        "Staff or a warehouse service corrected the tracking number or the carrier of a shipped parcel.",
         (fulfillment.TrackingCorrected,),
         _parcel,
     ),

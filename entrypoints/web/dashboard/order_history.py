@@ -172,6 +172,8 @@ class _Story(Formatter):
                 return ""
             case parcels.Delivered() if parcel and not is_manual and _may_be_assumed(event, parcel, self.timeout):
                 return "Delivered.unconfirmed"
+            case parcels.UnitsSplitOff() if event.pick:
+                return "UnitsSplitOff.box"
             case parcels.StoodDown(reason="moved"):
                 return "StoodDown.moved"
             case StepFailed() if _is_refund_question(self.view, event):
@@ -214,8 +216,8 @@ class _Story(Formatter):
     def _values(self, recorded: RecordedEvent) -> dict[str, Any]:  # noqa: C901, PLR0912, PLR0915 - one case per event
         """Return the event's fields, and the derived values that its sentence needs."""
         event = recorded.event
-        values = {"parcel": f"parcel {parse_stream(recorded.stream)[2]}", "edit": edit_of(event)}
-        values |= structs.asdict(event)
+        own_parcel = f"parcel {parse_stream(recorded.stream)[2]}"
+        values = {"parcel": own_parcel, "edit": edit_of(event), **structs.asdict(event)}
         match event:
             case orders.HoldPlaced() | orders.HoldReleased():
                 is_generated = event.reason is orders.HoldReason.SHOP_CHANGE or not event.name.islower()
@@ -231,6 +233,8 @@ class _Story(Formatter):
                 values["backorders"] = tuple(item.units for item in event.backorders if item.units.quantity)
             case CustomStepsPlanned():
                 values["name"] = ", ".join(step.name for step in event.steps)
+            case parcels.UnitsSplitOff():
+                values |= {"parcel": own_parcel, "new_number": event.parcel}
             case parcels.ShortPicked():
                 values["lost"] = event.lost()
             case payments.Captured() | payments.CaptureFailed():
