@@ -215,14 +215,18 @@ def _paid_after(view: OrderView, number: int) -> int:
 def _parcels_in_sequence(view: OrderView) -> list[int]:
     """Return the physical parcels by number, except that those which cannot have collected the fees come last.
 
-    Such a parcel left before a parcel with a lower number was cancelled.
+    Such a parcel left before a parcel with a lower number was cancelled. The boxes that a warehouse service split off
+    a parcel take that parcel's place and precede it, so that a later box does not change their amounts.
     """
     parcels = {number: parcel for number, parcel in view.fulfillments.items() if parcel.warehouse()}
+    sources = {split.parcel: number for number, parcel in parcels.items() for split in parcel.boxes}
     cancellations = {number: parcel.cancelled_at for number, parcel in parcels.items() if parcel.cancelled_at}
 
     def left_before_a_cancellation(number: int) -> bool:
         left_at = parcels[number].left_at
-        return left_at is not None and any(other < number and at > left_at for other, at in cancellations.items())
+        place = sources.get(number, number)
+        return left_at is not None and any(other < place and at > left_at for other, at in cancellations.items())
 
-    remaining = sorted(number for number, parcel in parcels.items() if not parcel.stood_down)
+    remaining = [number for number, parcel in parcels.items() if not parcel.stood_down]
+    remaining.sort(key=lambda number: (sources.get(number, number), number not in sources, number))
     return sorted(remaining, key=left_before_a_cancellation)

@@ -209,6 +209,8 @@ def doubt(view: OrderView) -> str:
         return "the original parcel was delivered after all"
     if reason := payer.doubt_in_shop(view):
         return reason
+    if view.placed.cash_on_delivery and any(parcel.boxes for parcel in view.fulfillments.values()):
+        return "the warehouse has shipped a part of the order, and did not report what that part collects"
     if _may_have_moved_advance_payment(view):
         return "the order is partly paid, and was edited after another parcel had left"
     return ""
