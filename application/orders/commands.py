@@ -14,6 +14,7 @@ from orderwright.application.payments import money_effects
 from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain import order as orders
+from orderwright.domain.bundles import loose_components
 from orderwright.domain.errors import CommandRefused, Misconfigured, reason_text
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
@@ -83,6 +84,13 @@ class CancelOrder(OrderCommand):
             if request.handed_over and by_line(request.units) <= not_cancelled - by_line(view.order.cancelling_units):
                 raise TooLate(reason_text(error), field=error.field) from None
             raise
+
+    def doubts(self, change: Transition, _context: CommandContext) -> list[str]:
+        """Question the cancellation of the rest of a bundle whose first box has left."""
+        view = change.before
+        if not self.lines and loose_components(view.placed.bundles, open_units(view.order, view.handed_over())):
+            return ["a part of a bundle has shipped, and the customer would pay for it without getting the rest"]
+        return []
 
     def status(self, change: Transition) -> Status:
         """Return `too_late` if goods have shipped and nothing is cancelled, unless the request is a repetition."""

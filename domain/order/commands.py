@@ -12,7 +12,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from orderwright.domain.bundles import require_whole
+from orderwright.domain.bundles import loose_components, require_whole
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import events
@@ -21,7 +21,7 @@ from orderwright.domain.order.state import Hold, Order, assigned_units, evolve, 
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, plural
-from orderwright.domain.values import Money, Units, by_line, common_units
+from orderwright.domain.values import Money, Units, by_line, common_units, subtract_units
 
 Events = Sequence[events.OrderEvent]
 
@@ -397,7 +397,11 @@ class CancelOpenLines(OrderCommand, frozen=True, kw_only=True):
         if order.cancelling is None:
             return []
         if order.cancelling_units:
-            selection = select_units(order, order.cancelling_units, self.handed_over)
+            assert order.placed is not None  # noqa: S101 - only placed orders get commands
+            # If a box with a part of a bundle has left since the request, the rest of that bundle must ship too.
+            units = common_units(order.cancelling_units, open_units(order, self.handed_over))
+            units = subtract_units(units, loose_components(order.placed.bundles, units))
+            selection = select_units(order, units, self.handed_over)
         else:
             parcels = tuple([assignment.fulfillment_id for assignment in open_assignments(order, self.handed_over)])
             selection = Selection(units=open_units(order, self.handed_over), stood_down=parcels)

@@ -13,11 +13,11 @@ from itertools import combinations
 
 from msgspec import Struct
 
-from orderwright.domain.bundles import BundleLine, Recipe
+from orderwright.domain.bundles import BundleLine, Recipe, loose_components
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.fulfillment import Create, FulfillmentCreated, Sender
 from orderwright.domain.order import Assignment, Backorder, ShippingPolicy
-from orderwright.domain.values import Units, by_line, by_sku, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, by_sku, subtract_units
 
 MAX_COMBINATION_CANDIDATES = 12  # warehouses; gives 286 combinations of two or three
 
@@ -218,8 +218,10 @@ def _allocate_with_bundles(
             stock[warehouse, units.sku] -= units.quantity
             taken.append(units)
     components = {number for bundle in bundles for number in bundle.numbers()}
-    taken += _allocate_from(warehouse, [units for units in demand if units.line not in components], stock)[0]
-    return sorted(taken, key=lambda units: units.line), list(subtract_units(demand, taken))
+    singles = [units for units in demand if units.line not in components]
+    singles += loose_components(bundles, demand)  # the rest of a bundle whose first box has left
+    taken += _allocate_from(warehouse, singles, stock)[0]
+    return list(add_units((), taken)), list(subtract_units(demand, taken))
 
 
 def _allocate_from(

@@ -21,7 +21,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.text import Text, are, plural
-from orderwright.domain.values import Units, add_units, take_sku
+from orderwright.domain.values import Units, add_units, common_units, subtract_units, take_sku
 
 
 class Progress(IntEnum):
@@ -129,7 +129,7 @@ def units_to_remove(
     components = {line for bundle in bundles for line in bundle.numbers()}
     components_first = sorted(view.fulfillments[number].units, key=lambda units: units.line not in components)
     lost = take_sku(components_first, sku, quantity)  # it starts at the end
-    return lost, rest_of_bundles(bundles, lost)
+    return lost, common_units(rest_of_bundles(bundles, lost), subtract_units(components_first, lost))
 
 
 def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adjust, context: Context) -> Changes:
