@@ -201,7 +201,7 @@ class ParcelReport:
 
     `goods` holds the quantity and name of what has really shipped, which differs from the shop's lines after a swap in
     Orderwright. `is_last` means that no other parcel will be reported. If `shipment` is set, the shop already has the
-    parcel under that ID, and only lacks its tracking number. With `shop_sends_emails`, the shop tells the customer.
+    parcel under that ID, and only needs this tracking number. With `shop_sends_emails`, the shop tells the customer.
     """
 
     number: int

@@ -7,7 +7,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.orders.commands import ReleaseOrder
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.line_matching import match_edited_lines, match_file_lines, shop_line_id
-from orderwright.domain.bundles import as_ordered
+from orderwright.domain.bundles import as_ordered, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
@@ -24,7 +24,7 @@ from orderwright.domain.process.core.shop_connection import (
     ShopShipment,
 )
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_key, open_conflicts
-from orderwright.domain.values import Units, by_line
+from orderwright.domain.values import Units, by_line, common_units
 
 
 class Draft:
@@ -220,7 +220,12 @@ class Draft:
         """Return the units that have left or certainly will, by the ID of the shop's line."""
         shipped_parcels = self.view.handed_over()
         parts = [part for part in self.view.order.assignments if part.fulfillment_id in shipped_parcels]
-        return self.totals(tuple(units for part in parts for units in part.units))
+        left = tuple(units for part in parts for units in part.units)
+        # The rest of a bundle whose first box has left cannot be cancelled as a line.
+        rest = common_units(
+            rest_of_bundles(self.view.placed.bundles, left), open_units(self.view.order, shipped_parcels)
+        )
+        return self.totals(left + rest)
 
     def to_ship(self) -> Counter[str]:
         """Return the total of `unshipped` for each line of the shop."""

@@ -1,7 +1,7 @@
 """Match the parcels that have left with the shop's shipments, and find those that are still to be reported."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from datetime import datetime
@@ -10,7 +10,7 @@ from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
 from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft
-from orderwright.domain.bundles import as_ordered, component_units
+from orderwright.domain.bundles import as_ordered, component_units, loose_components
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.fulfillment.state import has_work_begun
@@ -21,7 +21,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported, ShopShipment
 from orderwright.domain.process.edits.rules import as_edited
 from orderwright.domain.process.shops.changes import can_still_ship, departure_questions
-from orderwright.domain.values import add_units, common_units
+from orderwright.domain.values import Units, add_units, common_units
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""
@@ -117,27 +117,35 @@ def next_report(draft: Draft, order: OrderSnapshot, *, is_waiting_briefly: bool)
         remaining = Counter({line.id: line.quantity for line in order.lines})
         for shipment in order.shipments:
             remaining.subtract(shipment.units)
-        units = draft.totals(parcel.units)
-        if not units or units - remaining:  # the parcel has none of the shop's lines, or too many units
+        units = _units_to_report(draft, parcel.units)
+        is_unknown = not units and not loose_components(draft.view.placed.bundles, parcel.units)
+        if is_unknown or units - remaining:  # the parcel has none of the shop's lines, or too many units
             draft.conflict(_MISMATCH.format(number), once_per=f"parcel-differs:{number}")
         units &= remaining
         if units:
             return _parcel_report(draft, number, units)
         mark_reported(draft, number)
-    without_number = {shipment.id for shipment in order.shipments if not shipment.tracking}
+    shipments = {shipment.id: shipment for shipment in order.shipments}
     for number, report in _latest_reports(draft.view).items():
-        if order.status in ACTIVE and report.shipment in without_number and not is_reported(draft.view, number):
-            units = draft.totals(draft.view.fulfillments[number].units)
+        shipment = shipments.get(report.shipment)
+        if order.status in ACTIVE and shipment and _awaits_number(draft.view, report, shipment):
+            units = draft.totals(draft.view.fulfillments[number].units) or Counter(shipment.units)
             return replace(_parcel_report(draft, number, units), shipment=report.shipment)
     return None
 
 
 def is_reported(view: OrderView, number: int) -> bool:
-    """Return whether the shop needs no report of the parcel, nor of its first tracking number."""
+    """Return whether the shop needs no report of the parcel, nor of its tracking number.
+
+    The shop gets a first number, and the corrections of a warehouse service's parcel. Staff pass on other corrections.
+    """
     report = _latest_reports(view).get(number)
     if report is None:
         return False
-    return bool(report.tracking) or not _tracking(view.fulfillments[number]) or _is_number_left_to_staff(view, number)
+    parcel = view.fulfillments[number]
+    is_correctable = report.shipment and parcel.created and parcel.created.sender == "service"
+    is_new = _tracking(parcel) not in {"", report.tracking} and (is_correctable or not report.tracking)
+    return not is_new or _is_number_left_to_staff(view, number)
 
 
 def confirm_report(draft: Draft, number: int) -> bool:
@@ -154,7 +162,7 @@ def unreported_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     last_read = draft.initial.process.shop.last_read
     if order.status != "open" and (last_read is None or last_read.status == "completed"):
         return Counter()  # assume that the shop knew of every parcel
-    return draft.totals(tuple(units for parcel in unreported_parcels(draft).values() for units in parcel.units))
+    return _units_to_report(draft, [units for parcel in unreported_parcels(draft).values() for units in parcel.units])
 
 
 def unreported_parcels(draft: Draft) -> dict[int, Fulfillment]:
@@ -162,7 +170,7 @@ def unreported_parcels(draft: Draft) -> dict[int, Fulfillment]:
     reported = {number for number, report in reports.items() if report.shipment or is_reported(draft.view, number)}
     return {
         number: parcel
-        for number, parcel in sorted(draft.view.fulfillments.items())
+        for number, parcel in draft.view.parcels_by_departure().items()
         if parcel.handed_over and parcel.created and parcel.created.warehouse and number not in reported
     }
 
@@ -183,8 +191,20 @@ def mark_reported(draft: Draft, number: int, shipment: str = "", *, lacks_number
 
 
 def _latest_reports(view: OrderView) -> dict[int, ParcelReported]:
-    """Return the reports by parcel. A parcel gets a second one if its tracking number reaches the shop later."""
+    """Return the reports by parcel. A parcel gets another one whenever a new tracking number reaches the shop."""
     return {report.parcel: report for report in view.process.shop.reports}
+
+
+def _units_to_report(draft: Draft, units: Sequence[Units]) -> Counter[str]:
+    """Return unreported units by the shop's line. A bundle in several boxes counts in the one that completes it."""
+    view = draft.view
+    reported = [item for number in _latest_reports(view) for item in view.fulfillments[number].units]
+    return draft.totals((*loose_components(view.placed.bundles, reported), *units))
+
+
+def _awaits_number(view: OrderView, report: ParcelReported, shipment: Shipment) -> bool:
+    """Return whether the shipment is to get a new tracking number. A number that staff entered in the shop stays."""
+    return _is_same_number(shipment.tracking, report.tracking) and not is_reported(view, report.parcel)
 
 
 def _leave_number_to_staff(draft: Draft, number: int, *, holds_goods: bool = True) -> None:
@@ -232,7 +252,7 @@ def _match_parcels(draft: Draft, order: OrderSnapshot) -> None:
         for number, parcel in unreported_parcels(draft).items():
             used = {report.shipment for report in draft.view.process.shop.reports}
             unmatched = [shipment for shipment in order.shipments if shipment.id not in used]
-            units = draft.totals(parcel.units)
+            units = _units_to_report(draft, parcel.units)
             for shipment in unmatched:
                 has_same_units = not shipment.units or Counter(shipment.units) == units
                 if _is_same(shipment, number, _tracking(parcel), units) and (has_same_units or not is_exact):
@@ -409,7 +429,7 @@ def _can_have_left(view: OrderView, order: OrderSnapshot, number: int) -> bool:
 
 
 def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
-    """Record a conflict for a change on either side since a parcel was reported, except its first tracking number."""
+    """Record a conflict for a change on either side since a parcel was reported, except a number that is to be sent."""
     shipments = {shipment.id: shipment for shipment in order.shipments}
     reports = [report for report in _latest_reports(draft.view).values() if report.shipment]
     for report in reports:
@@ -422,10 +442,11 @@ def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
             continue
         shown = shipments[report.shipment].tracking
         is_shown = _is_same_number(shown, tracking)
-        if tracking and is_shown and not report.tracking:
+        if tracking and is_shown and not (report.tracking and is_reported(draft.view, report.parcel)):
             mark_reported(draft, report.parcel, report.shipment)
         needs_staff = report.tracking or shown or _is_number_left_to_staff(draft.view, report.parcel)
-        if needs_staff and tracking != report.tracking and not is_shown:
+        is_to_be_sent = _awaits_number(draft.view, report, shipments[report.shipment])
+        if needs_staff and tracking != report.tracking and not (is_shown or is_to_be_sent):
             _leave_number_to_staff(draft, report.parcel)
         else:
             draft.agree(f"tracking-{report.parcel}")

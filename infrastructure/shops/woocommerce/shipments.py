@@ -12,7 +12,7 @@ from orderwright.application.shops.api import ParcelReport, Shipment
 
 # The attribute holds the parcel number, the units by line ID, the carrier and the tracking number.
 _REPORT = re.compile(r'<span data-orderwright="(\d{1,9})/((?:\d{1,18}x\d{1,9},?)+)/([^"/]*)/([^"/]*)"')
-# The attribute holds the ID of a shipment that had no tracking number, the carrier and the tracking number.
+# The attribute holds the ID of a shipment, and its new carrier and tracking number.
 _TRACKING = re.compile(r'<span data-orderwright-tracking="([^"/]+)/([^"/]*)/([^"/]+)"')
 
 
@@ -42,8 +42,11 @@ def from_note(note: JsonObject) -> Shipment | None:
 
 
 def with_later_tracking(shipment: Shipment, notes: Sequence[JsonObject]) -> Shipment:
-    """Add the tracking number from a later note, because WooCommerce's API cannot change a note."""
-    for note in () if shipment.tracking else notes:
+    """Use the tracking number of the latest note, because WooCommerce's API cannot change a note.
+
+    `notes` are oldest first. A number that staff have entered in a shipment of their own takes precedence.
+    """
+    for note in reversed(notes) if shipment.parcel or not shipment.tracking else ():
         match = _TRACKING.search(note.text("note"))
         if match and unquote(match[1]) == shipment.id:
             return replace(shipment, carrier=unquote(match[2]), tracking=unquote(match[3]))
