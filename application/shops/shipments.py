@@ -127,9 +127,9 @@ def next_report(draft: Draft, order: OrderSnapshot, *, is_waiting_briefly: bool)
         mark_reported(draft, number)
     shipments = {shipment.id: shipment for shipment in order.shipments}
     for number, report in _latest_reports(draft.view).items():
-        shipment = shipments.get(report.shipment)
-        if order.status in ACTIVE and shipment and _awaits_number(draft.view, report, shipment):
-            units = draft.totals(draft.view.fulfillments[number].units) or Counter(shipment.units)
+        shown = shipments.get(report.shipment)
+        if order.status in ACTIVE and shown and _awaits_number(draft.view, report, shown):
+            units = draft.totals(draft.view.fulfillments[number].units) or Counter(shown.units)
             return replace(_parcel_report(draft, number, units), shipment=report.shipment)
     return None
 
