@@ -122,6 +122,8 @@ class _Search:
     shipped: dict[int, tuple[str, str]] = field(default_factory=dict)
     picked_by: dict[int, tuple[str, ...]] = field(default_factory=dict)
     picking: list[int] = field(default_factory=list)
+    reports: dict[int, dict[str, outside.PickStatus]] = field(default_factory=dict)
+    boxes: int = 0
 
     def run(self) -> LostCalls:
         request, gateway = self.request, self.providers.payments
@@ -155,6 +157,7 @@ class _Search:
             shipped=self.shipped,
             picked_by=self.picked_by,
             picking=tuple(self.picking),
+            reports=self.reports,
             states=self.providers.read_payments(read).states if references else {},
             unverifiable=tuple(sorted(unverifiable - ({"payment"} if request.payments_listed else set()))),
             manual_labels=request.staff_buy_labels or isinstance(self.providers.carrier, ManualLabelCarrier),
@@ -322,7 +325,15 @@ class _Search:
             )
         if not request.next_parcel:
             return []
-        end = _until_gap(request.next_parcel, lambda number: self._find_parcel(outside.ParcelToCheck(number=number)))
+        with_calls = []
+
+        def is_used(number: int) -> bool:
+            if self._find_parcel(outside.ParcelToCheck(number=number)):
+                with_calls.append(number)
+            # A box takes a parcel number too, but neither the carrier nor the warehouse gets a call for it.
+            return number in with_calls or number < request.next_parcel + len(with_calls) + self.boxes
+
+        end = _until_gap(request.next_parcel, is_used)
         return [fulfillment_id(request.order_id, number) for number in range(request.next_parcel, end)]
 
     def _find_parcel(self, parcel: outside.ParcelToCheck) -> bool:
@@ -363,8 +374,8 @@ class _Search:
         return ""
 
     def _find_picks(self, parcel_id: str, parcel: outside.ParcelToCheck, name: str) -> bool:
-        """Search the parcel's calls at one warehouse service. Return whether that service has an active pick."""
-        service, warehouse = warehouse_service(name), _warehouses(self.providers)[name]
+        """Search the parcel's calls at one warehouse service. Return whether that service reports what has left."""
+        service = warehouse_service(name)
 
         def look_up(request: outside.PickRequest) -> LostCall | None:
             call = _lost_call(request.key, _ask(self.providers, service, request))
@@ -377,19 +388,30 @@ class _Search:
         references = [parcel.pick, *(c.answer.reference for c in own if isinstance(c.answer, outside.PickAccepted))]
         if not (reference := next(filter(None, reversed(references)), "")):
             return False
-        cancelled = self._series(
+        cancellations = self._series(
             f"{parcel_id}:stand-down",
             lambda key: look_up(outside.StandDownPick(key=key, reference=reference, service_name=name)),
         )
-        if outside.PickStoodDown(reference=reference) in [call.answer for call in cancelled]:
-            return False
-        request = outside.FollowPick(reference=reference, service_name=name)
-        status = _guarded(self.providers, service, lambda: warehouse.follow(request))
-        if status.status == "shipped":
-            self.shipped[parcel.number] = (status.tracking, status.carrier)
-        elif status.status == "picking":
-            self.picking.append(parcel.number)
-        return True
+        answers = [call.answer for call in cancellations]
+        cancelled = {item.reference: item.boxes for item in answers if isinstance(item, outside.PickStoodDown)}
+        self.boxes += sum(map(len, cancelled.values()))
+        for pick in references:
+            if pick and pick not in cancelled:
+                self._follow(parcel.number, outside.FollowPick(reference=pick, service_name=name))
+        return reference not in cancelled or bool(cancelled[reference])
+
+    def _follow(self, number: int, request: outside.FollowPick) -> None:
+        """Note the state of a pick that was not cancelled."""
+        name = request.service_name
+        warehouse = _warehouses(self.providers)[name]
+        report = _guarded(self.providers, warehouse_service(name), lambda: warehouse.follow(request))
+        self.boxes += len(report.boxes)
+        if report.status == "picking":
+            self.picking.append(number)
+        if report.status == "shipped" and not report.boxes:
+            self.shipped[number] = (report.tracking, report.carrier)
+        elif report.boxes or report.status != "picking":
+            self.reports.setdefault(number, {})[request.reference] = report
 
     def _label(self, key: str) -> LostCall | None:
         if isinstance(carrier := self.providers.carrier, LabelHistory):

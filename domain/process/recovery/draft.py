@@ -94,6 +94,7 @@ class Draft:
     doubts: list[str] = field(default_factory=list)  # what the evidence leaves open, in sentences for an operator
     unrecorded: list[str] = field(default_factory=list)  # the keys of the parcel calls that the check cannot record
     shipped: list[int] = field(default_factory=list)  # the numbers of the parcels whose shipment it cannot record
+    listed: frozenset[int] = frozenset()  # the parcels that it has recorded as shipped from a warehouse's list of boxes
     from_states: list[str] = field(default_factory=list)  # the changes that only the payments' states show, in words
     void_attempted: bool = False  # for the current authorization
 

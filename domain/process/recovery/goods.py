@@ -1,14 +1,18 @@
 """Record the labels, picks and shipments whose events a database restore removed. This module calls them "lost".
 
-Providers do not report what a parcel contained. The check therefore replays the calls on a copy of the draft, taking
-each from `Draft.calls` when the parcel's state allows it. It keeps the copy only if the captured amount or the label's
-unit count confirms the contents. Otherwise it records none of the order's parcel calls.
+Most providers do not report what a parcel contained. The check therefore replays the calls on a copy of the draft,
+taking each from `Draft.calls` when the parcel's state allows it. It keeps the copy only if a warehouse's list of boxes,
+the captured amount or the label's unit count confirms the contents. Otherwise it records none of the parcel calls.
+
+The boxes of one parcel get their original numbers, because the warehouse lists them oldest first. Those of several
+parcels can exchange numbers. A capture that then matches no parcel still counts toward the order (see `money.py`).
 """
 
 from collections.abc import Callable, Iterator, Mapping
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
+from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.accounts.capture_amounts import parcel_value
 from orderwright.domain.process.core.check_requests import request_check
@@ -40,13 +44,17 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     captured = {call.job.part for call, _ in _lost_captures(draft)}
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     doubt = ""
-    for number in sorted({*captured, *response.shipped, *(call.job.part for call in calls)}):
+    for number in sorted({*captured, *response.shipped, *response.reports, *(call.job.part for call in calls)}):
         doubt = _ensure_parcel_exists(trial, number)
         if not doubt:
             doubt = _warehouse_mismatch(trial, number, response)
         if doubt:
             break
-        _record_parcel(trial, number, response.shipped.get(number), is_captured=number in captured)
+        try:
+            _record_parcel(trial, number, response, is_captured=number in captured)
+        except (CommandRefused, Incident):
+            doubt = f"the boxes that the warehouse reports do not fit parcel {number}"
+            break
     if not doubt:
         doubt = next(_unconfirmed_contents(draft, trial, response), "")
     if not doubt:
@@ -55,6 +63,13 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     draft.doubts.append(doubt)
     _note_unrecorded(draft, response)
     return draft
+
+
+def has_ended_pick(response: outside.LostCalls, number: int) -> bool:
+    """Return whether the warehouse reports that it has ended one of the parcel's picks by itself."""
+    return any(
+        report.status in {"shipped", "short", "rejected"} for report in response.reports.get(number, {}).values()
+    )
 
 
 def leave_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
@@ -71,7 +86,11 @@ def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
     scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
     captured = {call.job.part for call, _ in _lost_captures(draft)}
     draft.unrecorded = [call.key for call in calls]
-    leaving = set(response.picking) - draft.view.fulfillments.keys()  # with unknown contents, so staff must report them
+    answers = [(call.job.part, call.answer) for call in calls]
+    answers += [(number, report) for number, reports in response.reports.items() for report in reports.values()]
+    with_boxes = [number for number, answer in answers if _has_boxes(answer)]
+    # These parcels have unknown contents, so staff must report them.
+    leaving = {*response.picking, *with_boxes} - draft.view.fulfillments.keys()
     draft.shipped = sorted({*captured, *scanned, *response.shipped, *leaving})
 
 
@@ -166,6 +185,8 @@ def _ensure_parcel_exists(draft: Draft, number: int) -> str:  # noqa: PLR0911 - 
     parcel = draft.view.fulfillments.get(number)
     if number in draft.view.process.recovery.shipped and not (parcel and parcel.has_left()):
         return f"the contents of parcel {number} are unknown"  # an earlier check could not confirm them
+    if number in draft.listed and _has_calls(draft, number):
+        return f"the contents of parcel {number} are unknown"  # the replay has given its number to a box
     if parcel:
         return ""
     created = f"parcel {number} was created after the backup"
@@ -190,25 +211,40 @@ def _warehouse_mismatch(draft: Draft, number: int, response: outside.LostCalls) 
     return f"parcel {number} was sent to {service}, but the restored order assigns it to another warehouse"
 
 
-def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, *, is_captured: bool) -> None:
-    """Record the parcel's calls, and its shipment if a capture or a `shipment` (tracking number, carrier) shows it."""
+def _record_parcel(draft: Draft, number: int, response: outside.LostCalls, *, is_captured: bool) -> None:
+    """Record the parcel's calls and boxes, and its shipment if a provider or a capture shows it."""
     parcel = draft.view.fulfillments[number]
     if parcel.handed_over or parcel.stood_down:
         return
     pending = draft.take_key(parcel.open_key) if parcel.open else None
     if pending:
         _conclude(draft, pending)
-    elif parcel.open and (is_captured or any(draft.of_step(step, number) for step in _CONCLUDE)):
+    elif parcel.open and (is_captured or _has_calls(draft, number)):
         # The provider does not know the pending call, but it has later ones, so that call had no effect.
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
+    reports = dict(response.reports.get(number, {}))
+    _record_report(draft, number, reports)
     while call := _take_next_call(draft, number):
         draft.apply(((fulfillment_stream(draft.view.order_id, number), (_start_event(draft, call),)),))
         _conclude(draft, call)
+        _record_report(draft, number, reports)
     parcel = draft.view.fulfillments[number]
-    if (is_captured or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
+    shipment = response.shipped.get(number)
+    has_left = shipment or (is_captured and not parcel.boxes)  # after a lost cancellation, the capture paid for a box
+    if has_left and not (parcel.handed_over or parcel.stood_down or parcel.open):
         draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
     if draft.view.fulfillments[number].handed_over:
         draft.apply(request_recount(draft.view, number, draft.context))
+
+
+def _record_report(draft: Draft, number: int, reports: dict[str, outside.PickStatus]) -> None:
+    """Remove the state of the parcel's current pick from `reports`, and record it as a poll would."""
+    parcel = draft.view.fulfillments[number]
+    if parcel.open or not (parcel.picking and parcel.pick in reports):
+        return
+    job = JobKey(draft.view.order_id, Step.SHIP, number, parcel.picks)
+    was_released = bool(draft.of_step(Step.PICK, number))  # only a release leads from a rejection to another pick
+    _record_answer(draft, job, reports.pop(parcel.pick), with_holds=not was_released)
 
 
 def _take_next_call(draft: Draft, number: int) -> Call | None:
@@ -232,11 +268,13 @@ def _take_next_call(draft: Draft, number: int) -> Call | None:
 
 
 def _pick_precedes_label_refund(draft: Draft, number: int) -> bool:
-    """Return whether a lost pick was cancelled or refused, which happens before its label is refunded."""
-    picks = [call.answer for call in draft.of_step(Step.PICK, number)]
+    """Return whether a lost pick used the parcel's current label: it was cancelled, or no refund replaced the label."""
     was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
-    was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
-    return bool(picks) and (was_cancelled or was_refused)
+    refunds = [call.answer for call in draft.of_step(Step.REFUND_LABEL, number)]
+    tracking = draft.view.fulfillments[number].tracking
+    is_refunded = any(not isinstance(item, outside.LabelRefunded) or item.tracking == tracking for item in refunds)
+    is_replaced = is_refunded and draft.of_step(Step.LABEL, number)
+    return bool(draft.of_step(Step.PICK, number)) and (was_cancelled or not is_replaced)
 
 
 def _start_event(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
@@ -260,7 +298,34 @@ def _start_event(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
 
 
 def _conclude(draft: Draft, call: Call) -> None:
-    draft.apply_without_holds(_CONCLUDE[call.job.step](draft.view, call.job, call.answer, draft.context).changes)
+    _record_answer(draft, call.job, call.answer, with_holds=False)
+
+
+def _record_answer(draft: Draft, job: JobKey, answer: outside.Answer, *, with_holds: bool) -> None:
+    """Record a provider's answer as its job would, and note the parcels that its boxes have shipped."""
+    next_number = max(draft.view.fulfillments) + 1
+    if _has_boxes(answer) and _has_calls(draft, next_number):  # a planned parcel took that number before the boxes
+        _ensure_parcel_exists(draft, next_number)
+    shipped_before = _shipped(draft.view)
+    conclude = picking.conclude_ship if job.step is Step.SHIP else _CONCLUDE[job.step]
+    apply = draft.apply if with_holds else draft.apply_without_holds
+    apply(conclude(draft.view, job, answer, draft.context).changes)
+    if _has_boxes(answer):
+        for number in sorted(_shipped(draft.view) - shipped_before):
+            draft.listed |= {number}
+            draft.apply(request_recount(draft.view, number, draft.context))
+
+
+def _has_boxes(answer: outside.Answer) -> bool:
+    return isinstance(answer, outside.PickStatus | outside.PickStoodDown) and bool(answer.boxes)
+
+
+def _has_calls(draft: Draft, number: int) -> bool:
+    return any(draft.of_step(step, number) for step in _CONCLUDE)
+
+
+def _shipped(view: OrderView) -> set[int]:
+    return {number for number, parcel in view.fulfillments.items() if parcel.handed_over}
 
 
 def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
@@ -271,29 +336,34 @@ def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
 def _unconfirmed_contents(before: Draft, replayed: Draft, response: outside.LostCalls) -> Iterator[str]:
     """Yield a doubt if the parcels that left may have contained other units than the replay gave them.
 
-    `before` is the draft without the replay. A parcel's contents are confirmed if the backup has them, if a lost
-    capture equals their value, or if the parcel must have held all units.
+    `before` is the draft without the replay. A parcel's contents are confirmed if the backup has them, if the warehouse
+    lists them, if a lost capture equals their value, or if the parcel must have held all units.
     """
     view = replayed.view
+    listed = replayed.listed - set(response.picking)  # a pick that continues has more units than its last box
     for number in _shipped_after_a_change(before, view):
-        yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
+        if number not in listed:
+            yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
     dispatched = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
     unpaid = [number for number in dispatched if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
     confirmed, captures = _match_captures(replayed)
     if captures:  # one capture can pay for several parcels, and Stripe reports the key of only the last one
         captured = sum(amount.amount for _, amount in captures) + _captured_without_key(replayed, response)
         value = 0
-        for number in [n for n in unpaid if n not in confirmed and view.fulfillments[n].handed_over]:
+        shipped = [n for n in unpaid if n not in confirmed and view.fulfillments[n].handed_over]
+        for number in shipped:
             if value < captured:
                 value += parcel_value(view, number, after=confirmed).amount
                 confirmed.append(number)
-        if value != captured:
+        has_uncaptured_box = value > captured and listed.issuperset(shipped)
+        if value != captured and not has_uncaptured_box:
             worth = format_money(Money(amount=value, currency=captures[0][1].currency))
             yield f"the captured amount differs from the value of the shipped parcels as planned now ({worth})"
-    for number in unpaid:
-        if number not in {*confirmed, *before.view.fulfillments} and not _holds_all_units(before, view, number):
+    for number in [n for n in unpaid if n not in confirmed and n not in listed]:
+        left_with_later_pick = view.fulfillments[number].handed_over and has_ended_pick(response, number)
+        if number not in before.view.fulfillments and not _holds_all_units(before, view, number):
             yield f"the contents of parcel {number} are unknown"
-        elif number not in confirmed and replayed.of_step(Step.PICK, number):  # a short pick caused another request
+        elif left_with_later_pick or replayed.of_step(Step.PICK, number):
             yield f"parcel {number} was picked again, so units may have been missing from it"
 
 
@@ -346,4 +416,6 @@ def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
     to_plan = sum(units.quantity for units in before.view.order.to_plan() if units.line not in digital)
     labels = before.of_step(Step.LABEL, number)
     is_count_confirmed = to_plan == 1 or (bool(labels) and labels[-1].lost.units == to_plan)
-    return sum(units.quantity for units in parcel.units) == to_plan and is_count_confirmed
+    planned = [*parcel.units, *(units for box in parcel.boxes for units in box.units)]
+    # A warehouse that lists its boxes never makes the order count an unlisted unit as shipped.
+    return sum(units.quantity for units in planned) == to_plan and (is_count_confirmed or bool(parcel.boxes))

@@ -1,6 +1,8 @@
 """The part of `Shop` that backs up and restores its store while the providers keep their state, and the fake Stripe."""
 
+import sqlite3
 from collections import Counter
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 
@@ -85,6 +87,15 @@ class Backups:
         self.store.restore = Restore(at=self.clock.now, since=since, controls=controls)
         self.clock.advance(timedelta(seconds=1))
         self.restart()
+
+    @contextmanager
+    def unchanged_services(self):
+        """Undo what the simulator does during the block, so that one history can be restored many times."""
+        database = self.world.services.simulator.ledger._db
+        with closing(sqlite3.connect(":memory:")) as before:
+            database.backup(before)
+            yield
+            before.backup(database)
 
     def recover(self, *, dry_run=False, erased=()):
         """Do what `orderwright recover` does with the orders. Return (result, detail) by order ID."""
