@@ -63,6 +63,7 @@ TESTED = {
         "system/docs/test_postgres.py",
     ),
     "docs/how-to/warehouse.md": (4, "system/docs/test_back_office.py", "system/docs/test_development_server.py"),
+    "docs/how-to/warehouse-service.md": (4, "system/docs/test_warehouse_service.py"),
     "docs/how-to/ways-to-pay.md": (2, "system/docs/test_back_office.py"),
     "docs/operations/backup.md": (
         6,

@@ -9,7 +9,7 @@ from tests.kit.program import order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-PAGE = Page("docs/how-to/external-services.md")
+PAGE = Page("docs/how-to/warehouse-service.md")
 POSTER = [{"sku": "POSTER-A2", "quantity": 1, "amount": 500}]
 IN_THE_US = {
     "name": "Test Customer",
@@ -70,7 +70,7 @@ def test_staff_a_logistics_provider_and_a_supplier_work_independently(program, s
             lambda: len(program.call("orders", "list", "--hold", "NO_WAREHOUSE", "--json").json()) == 4, within_s=60
         )
         printer.behave(refused_pick_share=0)
-        release = Page("docs/how-to/warehouse.md").span("orderwright orders release").replace("WEB-2001", "P-0")
+        release = PAGE.span("orderwright orders release").replace("WEB-2001", "P-0")
         assert program.call(*release.split()[1:]).code == 0
         await_that(lambda: count(simulator, "captures") == 1, within_s=60)
         await_that(lambda: "Northpost NP-" in program.call("orders", "show", "P-0", "--all").out)
