@@ -16,7 +16,10 @@ _MOVES_UNITS = frozenset(
 
 
 def bundles_stay_whole(evidence: Evidence) -> Findings:
-    """A parcel holds only complete bundles if every event adds or removes only complete bundles."""
+    """A parcel holds only complete bundles if every event adds or removes only complete bundles.
+
+    A warehouse service may divide a bundle among boxes. The rule no longer applies to that bundle's line from then on.
+    """
     for order_id, events in evidence.orders.items():
         placed = events[0].data if events else {}
         for edit in (event.data for event in events if event.type == "OrderEdited"):
@@ -28,6 +31,9 @@ def bundles_stay_whole(evidence: Evidence) -> Findings:
         split: set[int] = set()
         taken_over: set[int] = set()
         for event in events:
+            if event.type == "UnitsSplitOff" and "pick" in event.data:
+                in_box = as_ordered(placed, by_line(event.data["units"]))
+                components -= _bundles_of(placed, [item for item in event.data["units"] if in_box[item["line"]]])
             if event.type == "UnitsRenumbered":
                 split |= _bundles_of(placed, [*event.data["before"], *event.data["after"]])
             if event.type == "OrderEdited":  # an added bundle takes over the backorders of single components

@@ -41,17 +41,28 @@ def transfers_add_up(evidence: Evidence) -> Findings:
 
 
 def short_picks_are_written_off(evidence: Evidence) -> Findings:
-    """Check that units missing from a pick are written off, so that they cannot be allocated again."""
+    """Check that units missing from a pick are written off, so that they cannot be allocated again.
+
+    A warehouse service's short pick must write off no other units.
+    """
     missing, written_off = Counter[str](), Counter[str]()
+    reported: dict[str, Counter[str]] = {}  # by command ID
     for order_id, events in evidence.orders.items():
         model = OrderModel(order_id)
         for event in events:
             model.apply(event)
             if event.type == "ShortPicked":
-                missing.update(model.parcel_of(event).by_stream(event.data["units"]))
-                missing.subtract(model.parcel_of(event).by_stream(event.data.get("intact", [])))
+                parcel = model.parcel_of(event)
+                units = parcel.by_stream(event.data["units"]) - parcel.by_stream(event.data.get("intact", []))
+                missing += units
+                if event.data["by"] == "warehouse":
+                    reported[event.meta["command_id"]] = units
     for event in evidence.of_type("StockAdjusted"):
-        written_off[event.stream] -= min(event.data["quantity"], 0)
+        lost = -min(event.data["quantity"], 0)
+        written_off[event.stream] += lost
+        units = reported.get(event.meta["command_id"])
+        if lost and units is not None and lost != units[event.stream]:
+            yield event.stream, f"writes off {lost} units, but the warehouse service lacked {units[event.stream]}"
     for stream, quantity in (missing - written_off).items():
         yield stream, f"still has {quantity} units that were not on the shelf"
 

@@ -351,6 +351,23 @@ def _units_removed(model: OrderModel, event: Event) -> None:
     parcel.removed += by_line(event.data["units"])
 
 
+def _split_off(model: OrderModel, event: Event) -> None:
+    """The units of a warehouse service's box have shipped, so they can no longer leave in this parcel."""
+    _units_removed(model, event)
+    parcel = model.parcel_of(event)
+    if "pick" in event.data:
+        parcel.removed -= by_line(event.data["units"])
+    if event.data.get("takes_label"):
+        parcel.tracking = None
+        parcel.own_label = False
+        parcel.state = "planned" if parcel.state == "labelled" else parcel.state
+
+
+def _pick_withdrawn(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.state = "planned" if parcel.kind == "shipment" and not parcel.tracking else "labelled"
+
+
 def _units_restored(model: OrderModel, event: Event) -> None:
     parcel = model.parcel_of(event)
     parcel.units = _add_units(parcel.units, event.data["units"])
@@ -608,7 +625,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "PickStarted": _deadline_set,
     "ReadyForPickup": _deadline_set,
     "PickAccepted": _set_parcel_state("picking"),
-    "PickWithdrawn": _set_parcel_state("labelled"),
+    "PickWithdrawn": _pick_withdrawn,
     "TrackingNamed": _tracking_set,
     "TrackingCorrected": _tracking_set,
     "SentAnyway": _sent_anyway,
@@ -620,7 +637,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "Undelivered": _undelivered,
     "UnitsTakenOut": _units_taken_out,
     "ShortPicked": _units_removed,
-    "UnitsSplitOff": _units_removed,
+    "UnitsSplitOff": _split_off,
     "StoodDown": _stood_down,
     "ReturnRequested": _return_requested,
     "StepFailed": _failed,

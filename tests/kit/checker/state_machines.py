@@ -162,11 +162,17 @@ _FULFILLMENT = """
     recalling    StandDownRefused       leaving
     recalling    CallNotDone            picking
     picking      PickWithdrawn          labelled
+    picking      PickRefused            picking
+    leaving      PickRefused            leaving
+    leaving      PickWithdrawn          labelled
     picking      ShortPicked            picking
     picking      StoodDown              owed
     created      UnitsSplitOff          created
     labelled     UnitsSplitOff          labelled
     picking      UnitsSplitOff          picking
+    labelled     BoxSplitOff            labelled
+    picking      BoxSplitOff            picking
+    leaving      BoxSplitOff            leaving
     created      TrackingNamed          named
     labelled     TrackingNamed          named
     picking      TrackingNamed          named
@@ -317,6 +323,18 @@ def _with_unused_labels(table: Table) -> Table:
     return table | {("gone, label back", end): f"{end.lower()}, label back" for end in ("Delivered", "Undelivered")}
 
 
+def _with_used_labels(table: Table) -> Table:
+    """Allow one box to leave with the parcel's label. That label can then be neither refunded nor used again."""
+    during_pick = ("picking", "recalling", "leaving")
+    without_label = {state: f"{state}, no label" for state in during_pick} | {"labelled": "created", "owed": "down"}
+    for (state, event), after in list(table.items()):
+        if state in during_pick and event not in ("HandedOver", "LabelVoided"):
+            table[without_label[state], event] = without_label.get(after, after)
+        if event == "BoxSplitOff":
+            table[state, "LabelledBoxSplitOff"] = without_label[state]
+    return table | {("created", "BoxSplitOff"): "created"}  # a cancellation's response can list several boxes
+
+
 def _with_late_reports(table: Table) -> Table:
     """Add checks, packing, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
     for state in set(table.values()):
@@ -341,7 +359,7 @@ def _without_labels(table: Table) -> Table:
 _TABLES = {
     "order": _table(_ORDER),
     "payment": _with_refunds(_table(_PAYMENT)),
-    "fulfillment": _with_late_reports(_with_unused_labels(_table(_FULFILLMENT))),
+    "fulfillment": _with_late_reports(_with_unused_labels(_with_used_labels(_table(_FULFILLMENT)))),
 }
 _PARCEL_TABLES = {
     "shipment": _TABLES["fulfillment"],
@@ -374,9 +392,16 @@ def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
     if category in _TABLES:
         events = _merge_captures(events)
         table = _PARCEL_TABLES[parcel_kind(events[0])] if category == "fulfillment" else _TABLES[category]
-        yield from _illegal_transitions(table, _without_free_captures(events))
+        yield from _illegal_transitions(table, [_name_box(event) for event in _without_free_captures(events)])
         yield from _unpaired_results(events)
     yield from _RULES[category](events)
+
+
+def _name_box(event: Event) -> Event:
+    """Give the split of a box that a warehouse service has shipped its own type, because other transitions apply."""
+    if event.type != "UnitsSplitOff" or "pick" not in event.data:
+        return event
+    return replace(event, type="LabelledBoxSplitOff" if event.data.get("takes_label") else "BoxSplitOff")
 
 
 def _without_free_captures(events: Sequence[Event]) -> Sequence[Event]:

@@ -3,11 +3,12 @@
 An order also avoids a warehouse that refused it, until an operator releases the hold that follows.
 """
 
+import json
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from tests.kit.checker.evidence import Event, Evidence, Row, split_fulfillment
-from tests.kit.checker.reference_model import SHIPPED_STATES, OrderModel, fold
+from tests.kit.checker.reference_model import SHIPPED_STATES, OrderModel, by_line, fold
 from tests.kit.checker.verdict import Findings
 
 
@@ -27,13 +28,40 @@ def parcels_ship_once(evidence: Evidence) -> Findings:
     yield from _compare_with_ledger(evidence)
     for order_id, events in evidence.orders.items():
         yield from ((order_id, problem) for problem in _routing_violations(order_id, events))
+        yield from _box_violations(events)
+
+
+def _box_violations(events: Sequence[Event]) -> Findings:
+    """Check that each box belongs to its parcel's latest pick, is recorded once, and becomes one shipped parcel."""
+    latest_picks: dict[str, str] = {}
+    recorded: set[tuple[str, str, str]] = set()
+    for index, event in enumerate(events):
+        if event.type == "PickAccepted":
+            latest_picks[event.subject] = event.data["reference"]
+        if event.type != "UnitsSplitOff" or "pick" not in event.data:
+            continue
+        box = event.data.get("box", "")  # empty if staff reported the part
+        if event.data["pick"] != latest_picks.get(event.subject):
+            yield event.subject, f"has the box {box} of another pick than its latest"
+        if box and (event.subject, event.data["pick"], box) in recorded:
+            yield event.subject, f"has the box {box} twice"
+        recorded.add((event.subject, event.data["pick"], box))
+        later = [other for other in events[index:] if other.meta["command_id"] == event.meta["command_id"]]
+        shipped = {other.subject for other in later if other.type == "HandedOver"}
+        created = [other for other in later if other.type == "FulfillmentCreated" and other.subject in shipped]
+        if by_line(event.data["units"]) not in [by_line(other.data["units"]) for other in created]:
+            yield event.subject, f"has the box {box}, which did not become a shipped parcel"
 
 
 def _routing_violations(order_id: str, events: Sequence[Event]) -> Iterator[str]:
     """Check that only a recorded refusal excludes a warehouse, and that no plan uses what is excluded."""
     model, excluded, refused = OrderModel(order_id), set[tuple[str, str]](), set[str]()
+    with_boxes = {
+        event.meta["command_id"] for event in events if event.type == "UnitsSplitOff" and "pick" in event.data
+    }
     for event in events:
         data = event.data
+        is_new_plan = event.type == "FulfillmentCreated" and event.meta["command_id"] not in with_boxes
         if event.type in ("PickRefused", "PickStarted"):
             (refused.add if event.type == "PickRefused" else refused.discard)(event.subject)
         elif event.type == "AssignmentReduced" and "excludes" in data:
@@ -43,7 +71,7 @@ def _routing_violations(order_id: str, events: Sequence[Event]) -> Iterator[str]
             excluded |= {(model.assigned[data["fulfillment_id"]]["warehouse"], sku) for sku in skus}
         elif event.type == "HoldReleased" and data["reason"] == "NO_WAREHOUSE":
             excluded.clear()
-        elif event.type == "FulfillmentCreated" and _is_excluded(data, excluded, model):
+        elif is_new_plan and _is_excluded(data, excluded, model):
             yield f"{event.subject} is planned at {data['warehouse']}, which could not ship it before"
         model.apply(event)
 
@@ -84,8 +112,9 @@ def _picks_that_must_wait(plan: Event, model: OrderModel, events: list[Event]) -
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:
     """Check in the warehouse's ledger that each parcel is picked once and that its state matches the events."""
-    cancelled = {row["reference"] for row in evidence.ledger_rows("stand_downs")}
-    picks = [row for row in evidence.ledger_rows("picks") if row["reference"] not in cancelled]
+    ended = {row["reference"] for row in evidence.ledger_rows("stand_downs")}
+    ended |= {row["reference"] for row in evidence.ledger_rows("pick_plans") if row["stop"] == "rejected"}
+    picks = [row for row in evidence.ledger_rows("picks") if row["reference"] not in ended]
     complete = [row for row in picks if row["missing"] == "[]"]
     for name, count in Counter(row["fulfillment_id"] for row in complete).items():
         if count > 1:
@@ -94,6 +123,22 @@ def _compare_with_ledger(evidence: Evidence) -> Findings:
     yield from ((key, f"was picked {count} times") for key, count in keys.items() if count > 1)
     for row in picks:
         yield from _check_pick(evidence, row)
+    yield from _check_boxes(evidence)
+
+
+def _check_boxes(evidence: Evidence) -> Findings:
+    """Check that each box in the warehouse's ledger is one shipped parcel with the same goods."""
+    orders = {row["reference"]: split_fulfillment(row["fulfillment_id"])[0] for row in evidence.ledger_rows("picks")}
+    for box in evidence.ledger_rows("boxes"):
+        order_id = orders[box["reference"]]
+        shipped = fold(order_id, evidence.orders.get(order_id, [])).shipped_parcels()
+        recorded = [_by_sku(parcel.units) for parcel in shipped if parcel.tracking == box["tracking"]]
+        if recorded != [json.loads(box["units"])]:
+            yield order_id, f"has the box {box['tracking']} with {box['units']}, which is recorded as {recorded}"
+
+
+def _by_sku(units: list[Row]) -> dict[str, int]:
+    return dict(sum((Counter({item["sku"]: item["quantity"]}) for item in units), Counter[str]()))
 
 
 def _check_pick(evidence: Evidence, row: Row) -> Findings:
