@@ -10,6 +10,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from urllib.request import Request, urlopen
+from uuid import uuid4
 
 import psycopg
 
@@ -183,6 +185,14 @@ class Harness:
     def refund(self, order_id: str, *options: str) -> None:
         """Request a refund. The command may be rejected if it exceeds the refundable amount."""
         self.command("payments", "refund", order_id, *options)
+
+    def ship_unit(self, fulfillment_id: str, sku: str) -> None:
+        """Let the simulated warehouse ship one unit of a parcel in a box of its own."""
+        assert self.simulator is not None
+        [(reference,)] = self.simulator.rows("SELECT reference FROM picks WHERE fulfillment_id = ?", fulfillment_id)
+        body = json.dumps({"reference": reference, "sku": sku}).encode()
+        headers = {"content-type": "application/json", "idempotency-key": uuid4().hex}
+        urlopen(Request(f"{self.simulator.url}/warehouse/boxes", body, headers), timeout=10).close()
 
     def inject_message(self, queue: str, text: str) -> None:
         """Put an undecodable message into a PGMQ queue and record it in the history."""

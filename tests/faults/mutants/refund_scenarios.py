@@ -61,6 +61,24 @@ def sent_by_a_warehouse(harness: Harness) -> Expect:
     return ALL_CLOSED
 
 
+def sent_in_boxes(harness: Harness) -> Expect:
+    """Ship one order in three boxes. Cancel another one after a box that only the cancellation's response reports."""
+    harness.open("relay", "projector", warehouse=True, pick_ms=AN_HOUR_MS)
+    worker = harness.start("worker")
+    harness.receive("TEA", 40)
+    harness.submit([make_order(f"X-{number}", ("TEA", 3, 900)) for number in range(2)])
+    harness.wait_until(lambda: harness.count("PickAccepted") == 2)
+    for boxes in range(1, 4):
+        harness.ship_unit("X-0+1", "TEA")
+        harness.wait_until(lambda boxes=boxes: harness.count("HandedOver") >= boxes)
+    harness.freeze(worker)
+    harness.ship_unit("X-1+1", "TEA")
+    harness.cancel("X-1")
+    harness.thaw(worker)
+    harness.await_idle(closed=2, within_s=IDLE_TIMEOUT_S)
+    return ALL_CLOSED
+
+
 def single_capture(harness: Harness) -> Expect:
     """Ship two parcels at different times with a gateway that is configured as single-capture."""
     harness.open("worker", "relay", "projector", settings={"one_capture": "true"}, one_capture=True)
@@ -72,4 +90,4 @@ def single_capture(harness: Harness) -> Expect:
     return ALL_CLOSED
 
 
-SCENARIOS = (flaky_refunds, sent_by_a_warehouse, single_capture)
+SCENARIOS = (flaky_refunds, sent_by_a_warehouse, sent_in_boxes, single_capture)
