@@ -16,11 +16,12 @@ from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.simulator import Behavior, carrier
 from orderwright.infrastructure.simulator.call_types import RequestContext
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, Recipient
+from tests.faults.simulation.box_reports import BoxReports
 from tests.faults.simulation.database import START
 from tests.faults.simulation.provider_records import ProviderRecords
 from tests.faults.simulation.scenario import Scenario
 from tests.faults.simulation.scheduler import Scheduler
-from tests.faults.simulation.seeded_random import draw
+from tests.faults.simulation.seeded_random import draw, seeded_rng
 from tests.faults.simulation.service_outcomes import Outcomes
 from tests.faults.simulation.trace import Trace
 
@@ -53,12 +54,15 @@ class ExternalServices:
             one_use=scenario.one_capture == "single-use token",
             key_ttl_s=scenario.key_window_s,
         )
-        self._services = InProcessServices(
-            behaviour, seed=scenario.seed, clock=lambda: START + timedelta(seconds=scheduler.now)
-        )
+        clock = lambda: START + timedelta(seconds=scheduler.now)  # noqa: E731
+        self._services = InProcessServices(behaviour, seed=scenario.seed, clock=clock)
         self._simulator = self._services.simulator
         self.records = ProviderRecords(self._simulator.ledger)
-        self._simulator.intercept = Outcomes(self).intercept
+        self.boxes = BoxReports(self, seeded_rng(scenario.seed, "warehouse service"), clock, trace)
+        self._warehouse = self._services.warehouse
+        if scenario.reports_boxes:
+            self._warehouse = self.boxes.adapter(self._warehouse)
+        self._simulator.intercept = Outcomes(self, self.boxes if scenario.reports_boxes else None).intercept
         self.unavailable: set[str] = set()
         self.faults_stopped = False
         self.report: Callable[[str, str], None]
@@ -84,9 +88,9 @@ class ExternalServices:
             payments=self._unreliable("payment", self._services.payments),
             carrier=self._unreliable("carrier", self._services.carrier),
             mail=self._unreliable("mail", self._services.mail),
-            warehouse=self._unreliable("warehouse", self._services.warehouse),
+            warehouse=self._unreliable("warehouse", self._warehouse),
             own_warehouses={
-                name: self._unreliable(f"warehouse:{name}", self._services.warehouse) for name in ("south", "supplier")
+                name: self._unreliable(f"warehouse:{name}", self._warehouse) for name in ("south", "supplier")
             },
         )
 

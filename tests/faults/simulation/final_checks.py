@@ -110,7 +110,8 @@ def _check_parcels(oracle: Oracle, records: ProviderRecords) -> Iterator[Finding
     """Check that each label was used or refunded, and that each carrier scan was recorded."""
     for tracking, label in sorted(records.labels.items()):
         order = oracle.orders[label.fulfillment_id.partition("+")[0]]
-        parcel = order.parcels.get(label.fulfillment_id)
+        boxes = (parcel for parcel in order.parcels.values() if parcel.is_box and parcel.tracking == tracking)
+        parcel = next(boxes, order.parcels.get(label.fulfillment_id))
         if parcel is None or tracking not in {*parcel.labels, parcel.tracking}:
             yield tracking, "label is not recorded in any event"
         elif (label.scanned_at is not None) != (parcel.is_shipped() and tracking == parcel.tracking):

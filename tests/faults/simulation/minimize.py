@@ -16,6 +16,7 @@ SIMPLIFICATIONS: tuple[Mapping[str, Any], ...] = (
     {"one_capture": ""},
     {"edit_share": 0.0},
     {"prepaid_share": 0.0},
+    {"reports_boxes": False},
     {"sender": "carrier"},
     {"own_services": False},
 )
@@ -75,6 +76,7 @@ def describe(scenario: Scenario) -> str:
         f"poison {scenario.poison}, persistent errors {scenario.persistent_error_share}, "
         f"declines {scenario.declines}, pending {scenario.pending_share}, "
         f"refunds {scenario.refund_share}, sent by {scenario.sender}, own services {scenario.own_services}"
+        f", boxes {scenario.reports_boxes}"
         f", edits {scenario.edit_share}, prepaid {scenario.prepaid_share}, one capture: {scenario.one_capture or 'no'}\n"
         f"{steps}  random: {rates}\n  planned:\n{plan or '    nothing'}"
     )

@@ -16,6 +16,7 @@ from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import refund_limits
 from orderwright.domain.process.scheduling import parcels as parcel_scheduling
+from orderwright.domain.process.shipping import picking
 from orderwright.domain.process.stock import parcel_contents, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
@@ -34,6 +35,7 @@ from tests.kit.memory import store
 from tests.kit.memory.append_results import StoreLookups
 from tests.kit.memory.event_log import EventLog
 from tests.kit.memory.job_table import JobTable
+from tests.kit.report_bugs import REPORT_BUGS
 
 Change = tuple[object, str, Callable[[Any], Any]]
 
@@ -47,6 +49,7 @@ class Mutation:
     key_window_s: float = LONG_WINDOW_S
     sender: Literal["carrier", "service", "person"] = "carrier"
     bundle_share: float = 0.0
+    reports_boxes: bool = False
 
 
 def _key_for_every_attempt(call_service: Any) -> Any:
@@ -176,6 +179,12 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"cancel"}),
         sender="service",
     ),
+    **{
+        name: Mutation(
+            ((picking, function, change),), frozenset({"cancel", "hold"}), sender="service", reports_boxes=True
+        )
+        for name, (function, change) in REPORT_BUGS.items()
+    },
 }
 
 
@@ -205,6 +214,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         pending_share=0.0,
         refund_share=0.0,
         bundle_share=mutation.bundle_share,
+        reports_boxes=mutation.reports_boxes,
     )
 
 

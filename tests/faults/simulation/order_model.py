@@ -39,6 +39,8 @@ class Parcel:
     `outdated`: the label was bought for other contents.
     `to_deduct`: how many units left, except those that a person was asked to write off.
     `address`: the number of address changes before the label was requested.
+    `is_box`: the parcel was created for a box that a warehouse service had already shipped.
+    `lines`: the units with their line numbers, as the parcel was created.
     """
 
     units: dict[str, int] = field(default_factory=dict)
@@ -60,6 +62,12 @@ class Parcel:
     buys_label: bool = False
     untracked: bool = False
     address: int = 0
+    is_box: bool = False
+    lines: tuple[Any, ...] = ()
+
+    def idle_state(self) -> str:
+        """Return the state without a pick. The parcel needs a new label if a box has left with its own."""
+        return "labeled" if self.tracking or self.buys_label else "created"
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -88,6 +96,8 @@ class Order:
     `refunds`: refunds by number.
     `unconfirmed_refunds`: the positions of the refunds that may repeat an earlier one, and so wait for an operator.
     `refused_by`: the warehouses that the order must avoid.
+    `boxes`: the pick and the ID of each box that was split off. `unplanned_box` has its units until it is a parcel.
+    `split_lines`: the lines of the bundles that a warehouse service has divided among boxes.
     `refund_references`: the gateway's references for completed refunds.
     """
 
@@ -128,6 +138,9 @@ class Order:
     succeeded: set[RunId] = field(default_factory=set)
     keys: set[str] = field(default_factory=set)
     refused_by: set[str] = field(default_factory=set)
+    boxes: set[tuple[str, str]] = field(default_factory=set)
+    unplanned_box: tuple[Any, ...] = ()
+    split_lines: set[int] = field(default_factory=set)
 
     def is_blocked(self) -> bool:
         return any(run_id[0] not in ("notify", "refund", "custom", "undo") for run_id in self.failed)
@@ -167,7 +180,9 @@ def apply(order: Order, stream: str, event: Any) -> None:
     order.edits.observe(name, event)
     _HANDLERS[name](order, stream.partition("-")[2], event)
     if order.placed and order.placed.bundles and type(event).__name__ in _MOVES_UNITS:
-        _require_whole_bundles(order, event.units, may_be_split=name in ("UnitsTakenOut", "UnitsAdded", "SentAnyway"))
+        may_be_split = name in ("UnitsTakenOut", "UnitsAdded", "SentAnyway")
+        is_box = name == "UnitsSplitOff" and bool(event.pick)
+        _require_whole_bundles(order, event.units, may_be_split=may_be_split, is_box=is_box)
 
 
 _MOVES_UNITS = {
@@ -176,7 +191,7 @@ _MOVES_UNITS = {
 }
 
 
-def _require_whole_bundles(order: Order, units: Any, *, may_be_split: bool) -> None:
+def _require_whole_bundles(order: Order, units: Any, *, may_be_split: bool, is_box: bool) -> None:
     for bundle in order.placed.bundles:
         if may_be_split and order.renumbered.intersection(bundle.numbers()):
             continue  # an edit kept the rest of the bundle in the parcel
@@ -184,7 +199,12 @@ def _require_whole_bundles(order: Order, units: Any, *, may_be_split: bool) -> N
             sum(item.quantity for item in units if item.line == line) / part.quantity
             for line, part in enumerate(bundle.components, bundle.first)
         }
-        require(len(counts) == 1 and counts.pop().is_integer(), f"a part of the bundle in line {bundle.line.number}")
+        is_whole = len(counts) == 1 and counts.pop().is_integer()
+        if is_box and not is_whole:
+            order.split_lines.add(bundle.line.number)
+        require(
+            is_whole or bundle.line.number in order.split_lines, f"a part of the bundle in line {bundle.line.number}"
+        )
 
 
 # --- the order ---
@@ -311,7 +331,7 @@ def _require_exact_price(order: Order, order_id: str) -> None:
 def _closed(order: Order, order_id: str, event: Any) -> None:
     require(not order.closed, "closed twice")
     require(not order.edits.pending, "closed while an edit is pending")
-    if order.edits.count:
+    if order.edits.count or order.boxes:
         _require_exact_price(order, order_id)
     require(not order.pending_payment_key, "closed while a payment is open")
     require(not order.backorders.total(), "closed while it waits for stock")
@@ -506,6 +526,11 @@ def _created(order: Order, name: str, event: Any) -> None:
     require(name in order.assigned, "created without a plan")
     parcel = order.parcels[name] = Parcel(warehouse=event.warehouse, state="labeled" if event.buys_label else "created")
     parcel.own_service, parcel.buys_label, parcel.untracked = event.own_service, event.buys_label, event.untracked
+    parcel.lines = event.units
+    if order.unplanned_box:
+        require(event.units == order.unplanned_box, "the parcel of a box has other units than the box")
+        parcel.is_box = True
+        order.unplanned_box = ()
     for units in event.units:
         parcel.units[units.sku] = parcel.units.get(units.sku, 0) + units.quantity
 
@@ -565,16 +590,29 @@ def _pick_cancel_started(order: Order, name: str, event: Any) -> None:
         or is_readdressed,
         "pick cancelled without a hold, cancellation, edit, surplus, missing unit or new address",
     )
+    require(
+        not order.parcels[name].cancel_rejected, "pick cancelled although the warehouse has said that it is too late"
+    )
     _call_started("picking", "pick cancelled", compensating=True)(order, name, event)
 
 
 def _withdrawn(order: Order, name: str, event: Any) -> None:
     """Record that the pick was cancelled, or that the warehouse cannot ship the parcel as planned."""
     parcel = order.parcels[name]
-    require(parcel.state == "picking" and not parcel.cancel_rejected, f"withdrawn while {parcel.state}")
+    require(parcel.state == "picking", f"withdrawn while {parcel.state}")
     if parcel.pending_key:
-        _call_finished("labeled")(order, name, event)
-    parcel.state = "labeled"
+        _call_finished()(order, name, event)
+    parcel.state = parcel.idle_state()
+    parcel.cancel_rejected = False
+
+
+def _pick_refused(order: Order, name: str, event: Any) -> None:
+    """Record a rejected request. A warehouse service can also stop a pick that it has accepted."""
+    parcel = order.parcels[name]
+    if parcel.state == "picking":
+        require(not parcel.pending_key, f"refused while {parcel.pending_key} is open")
+    else:
+        _call_finished()(order, name, event)
 
 
 def _pick_cancel_rejected(order: Order, name: str, event: Any) -> None:
@@ -663,6 +701,22 @@ def _units_removed(order: Order, name: str, event: Any) -> None:
         parcel.units[units.sku] -= units.quantity
         parcel.removed[units.sku] += units.quantity
         require(parcel.units[units.sku] >= 0, "more units removed than the parcel contained")
+
+
+def _split_off(order: Order, name: str, event: Any) -> None:
+    """Record a split. The units of a box have shipped, so they can no longer leave in this parcel."""
+    _units_removed(order, name, event)
+    if not event.pick:
+        return
+    require((event.pick, event.box) not in order.boxes, f"the box {event.box} is recorded twice")
+    order.boxes.add((event.pick, event.box))
+    order.unplanned_box = event.units
+    parcel = order.parcels[name]
+    parcel.removed -= _by_sku(event.units)
+    if event.takes_label:
+        require(parcel.tracking, "a box took a label that the parcel does not have")
+        parcel.tracking = ""
+        parcel.state = "picking" if parcel.state == "picking" else "created"
 
 
 def _units_cancelled(order: Order, name: str, event: Any) -> None:
@@ -789,7 +843,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "HandOverRefused": _call_finished(),
     "PickStarted": _call_started("labeled", "picked"),
     "PickAccepted": _call_finished("picking"),
-    "PickRefused": _call_finished(),
+    "PickRefused": _pick_refused,
     "StandDownStarted": _pick_cancel_started,
     "PickWithdrawn": _withdrawn,
     "StandDownRefused": _pick_cancel_rejected,
@@ -800,7 +854,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "CheckRequested": _check_requested,
     "ContentsConfirmed": lambda order, name, _: require(order.parcels[name].is_shipped(), "confirmed before it left"),
     "UnitsRestored": _units_restored,
-    "UnitsSplitOff": _units_removed,
+    "UnitsSplitOff": _split_off,
     "Delivered": _delivered,
     "UnitsTakenOut": _units_cancelled,
     "UnitsAdded": _units_added,

@@ -156,6 +156,8 @@ class Run:
             world.oracle, world.services.records, self._work_left(), may_wait=world.scenario.passive_staff
         ):
             world.oracle.report(subject, description)
+        for subject, description in world.services.boxes.final_findings(world.oracle):
+            world.oracle.report(subject, description)
         for subject, description in world.custom_steps.checker.final_findings():
             world.oracle.report(subject, description)
 

@@ -92,6 +92,7 @@ class Scenario:
     `own_services`: only the first warehouse uses `sender`. The second has its own service, and a third is a supplier.
     `custom_steps`: the shop's own steps; see `step_scenarios`.
     `bundle_share`: the share of order lines that name a bundle.
+    `reports_boxes`: the warehouse services ship in several boxes, and may stop after accepting; see `box_reports`.
     """
 
     seed: int
@@ -116,6 +117,7 @@ class Scenario:
     own_services: bool
     custom_steps: tuple[PlannedStep, ...] = ()
     bundle_share: float = 0.0
+    reports_boxes: bool = False
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""
@@ -149,6 +151,7 @@ def scenario_for(seed: int) -> Scenario:
         refund_share=rng.choice([0.0, 0.3, 1.0]),
         own_services=rng.random() < 0.3,
         bundle_share=seeded_rng(seed, "bundles").choice([0.0, 0.0, 0.5]),
+        reports_boxes=seeded_rng(seed, "boxes").random() < 0.5,
     )
 
 

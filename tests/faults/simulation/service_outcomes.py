@@ -19,6 +19,7 @@ from tests.faults.simulation.edit_model import surcharge_number
 from tests.kit.faults.service_faults import authorize_and_capture, with_behaviour
 
 if TYPE_CHECKING:
+    from tests.faults.simulation.box_reports import BoxReports
     from tests.faults.simulation.external_services import ExternalServices
 
 PICK_S = (0.1, 5.0, 60.0, 30_000.0)
@@ -26,16 +27,17 @@ OWN_LABEL_SHARE = 0.3
 
 
 class Outcomes:
-    """A method that has the name of an operation wraps that operation."""
+    """A method that has the name of an operation wraps that operation. The methods of `boxes` take precedence."""
 
-    def __init__(self, services: "ExternalServices") -> None:
+    def __init__(self, services: "ExternalServices", boxes: "BoxReports | None") -> None:
+        self._boxes = boxes
         self._services, self._records = services, services.records
         self._active_picks: dict[str, str] = {}  # reference -> fulfillment ID
         self._packed: set[str] = set()
         self._own_tracking: dict[str, str] = {}
 
     def intercept(self, call: Call) -> Call:
-        wrapper = getattr(self, call.operation, None)
+        wrapper = getattr(self._boxes, call.operation, None) or getattr(self, call.operation, None)
         return call if wrapper is None or isinstance(call, StatusLookup) else replace(call, perform=wrapper)
 
     def authorize(self, context: RequestContext, body: bodies.Authorization) -> OperationResult:

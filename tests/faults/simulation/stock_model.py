@@ -15,6 +15,7 @@ class Stock:
 
     received: int = 0
     shipped: int = 0
+    short_at_service: int = 0
     allocated: Counter[str] = field(default_factory=Counter)
     restored: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
@@ -61,6 +62,8 @@ def _released(stock: Stock, event: Any) -> None:
 
 def _adjusted(stock: Stock, event: Any) -> None:
     stock.received += event.quantity
+    if (event.reason, event.by) == ("short pick", "warehouse"):
+        stock.short_at_service -= event.quantity
     if event.quantity < 0:
         stock.write_offs.append(event.at)
 

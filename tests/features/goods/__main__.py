@@ -11,8 +11,15 @@ from contextlib import closing
 from functools import partial
 
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
+from tests.kit.goods.service import SERVICE_ACTIONS, ServiceWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.repetitions import REPETITIONS, describe_repetitions
+
+MODELS = {
+    "staff": (Warehouse, ACTIONS),
+    "paper": (PaperWarehouse, PAPER_ACTIONS),
+    "service": (ServiceWarehouse, SERVICE_ACTIONS),
+}
 
 
 def main():
@@ -21,18 +28,20 @@ def main():
     parser.add_argument("--seeds", type=int, default=100, help="the number of seeds to run")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
-    parser.add_argument("--paper", action="store_true", help="let the packer work from paper")
+    modes = parser.add_mutually_exclusive_group()
+    for mode, text in {"paper": "let the packer work from paper", "service": "let warehouse services ship"}.items():
+        modes.add_argument(f"--{mode}", dest="mode", action="store_const", const=mode, default="staff", help=text)
     options = parser.parse_args()
     if options.seed is None:
-        return _run_seeds(range(options.first, options.first + options.seeds), options.jobs, paper=options.paper)
-    violations, _, log, _ = _run(options.seed, paper=options.paper)
+        return _run_seeds(range(options.first, options.first + options.seeds), options.jobs, mode=options.mode)
+    violations, _, log, _ = _run(options.seed, mode=options.mode)
     print("\n".join([*log, "", *(violations or ["passed"])]))
     return 1 if violations else 0
 
 
-def _run_seeds(seeds, jobs, *, paper):
-    effects = Counter(dict.fromkeys(PAPER_ACTIONS if paper else ACTIONS, 0))
-    run = partial(_run, paper=paper)
+def _run_seeds(seeds, jobs, *, mode):
+    effects = Counter(dict.fromkeys(MODELS[mode][1], 0))
+    run = partial(_run, mode=mode)
     repetitions = Counter()
     failed = 0
     with ProcessPoolExecutor(max_workers=jobs) as pool:
@@ -49,10 +58,10 @@ def _run_seeds(seeds, jobs, *, paper):
     return 1 if failed else 0
 
 
-def _run(seed, *, paper):
+def _run(seed, *, mode):
     logging.getLogger("orderwright").setLevel(logging.ERROR)
     REPETITIONS.clear()
-    model = PaperWarehouse(seed) if paper else Warehouse(seed)
+    model = MODELS[mode][0](seed)
     with closing(model.shop):
         try:
             violations = model.run()

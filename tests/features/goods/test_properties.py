@@ -15,16 +15,18 @@ from orderwright.domain.process import mark_shipped, scheduling
 from orderwright.domain.process.accounts import balance, capture_amounts
 from orderwright.domain.process.core import warehouse_selection
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.shipping import departures, goods_checks, printouts
+from orderwright.domain.process.shipping import departures, goods_checks, picking, printouts
 from orderwright.domain.process.shipping.parcel_state import ParcelState
 from orderwright.domain.process.stock import backorders, parcel_contents, promise_dates, stock_losses
 from orderwright.domain.stock import counts
 from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
+from tests.kit.goods.service import SERVICE_ACTIONS, ServiceWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.parameters import slow_after
 from tests.kit.refund_bugs import REFUND_BUGS
+from tests.kit.report_bugs import REPORT_BUGS
 
 SLOW_SEEDS = (*range(3, 30), 272)  # in the last, an automatic refund equals the goodwill and waits for a decision
 REGRESSION_SEEDS = (
@@ -57,6 +59,8 @@ def play(seed, actions=ACTIONS):
     """Play a history. With fewer actions, every customer pays with a token of the simulator."""
     if "pack_from_paper" in actions:
         model = PaperWarehouse(seed)
+    elif "send_box" in actions:
+        model = ServiceWarehouse(seed)
     else:
         model = Warehouse(seed, tokens_only=actions.keys() <= TOKEN_ACTIONS.keys())
     with closing(model.shop):
@@ -240,3 +244,37 @@ def ignore_the_new_address(view, number, printout):
 def test_the_packer_who_works_from_paper_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
     monkeypatch.setattr(owner, name, bug)
     assert is_found(expected, seed, OLDER_PAPER_ACTIONS)
+
+
+@pytest.mark.parametrize(
+    "seed", [*slow_after(1, range(4)), *(pytest.param(seed, marks=pytest.mark.night) for seed in range(4, 30))]
+)
+def test_the_records_follow_the_reports_of_warehouse_services(seed):
+    model, violations = play(seed, SERVICE_ACTIONS)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.night
+def test_every_action_takes_effect_with_warehouse_services():
+    without_effect = {*SERVICE_ACTIONS, "cancellation with boxes", "cancellation refused"}
+    for seed in range(100):
+        without_effect -= (+play(seed, SERVICE_ACTIONS)[0].effects).keys()
+        if not without_effect:
+            break
+    assert without_effect == set()
+
+
+@pytest.mark.night
+@pytest.mark.parametrize(
+    ("bug", "expected", "seed"),
+    [
+        ("a known box is recorded again", "twice", 0),
+        ("a cancellation's boxes are ignored", "missing", 0),
+        ("a late rejection is ignored", "stuck", 0),
+        ("a short pick writes off the whole shelf", "stock", 0),
+    ],
+)
+def test_the_model_finds_a_seeded_bug_in_warehouse_reports(monkeypatch, bug, expected, seed):
+    name, change = REPORT_BUGS[bug]
+    monkeypatch.setattr(picking, name, change(getattr(picking, name)))
+    assert is_found(expected, seed, SERVICE_ACTIONS)

@@ -35,6 +35,7 @@ class Backorders:
         self.orders: dict[str, Demand] = {}
         self.queues: dict[str, list[str]] = {sku: [] for sku in SKUS}
         self._places: dict[str, dict[str, int]] = {}  # by order ID and SKU
+        self.is_checked = True
         self._next_place = count(step=1000)
 
     def __str__(self):
@@ -78,6 +79,9 @@ class Backorders:
         self.queues[sku].sort(key=lambda order_id: self._places[order_id][sku])
 
     def waiting(self):
+        """Return the waiting orders that the rule applies to."""
+        if not self.is_checked:
+            return []
         return [order_id for order_id, order in self.orders.items() if order.lacks and not order.is_stopped]
 
     def earliest_day(self, order_id, deliveries):

@@ -33,12 +33,16 @@ class Carrier:
         self._buy, service.buy_label, service.track = service.buy_label, self.buy_label, self.track
 
     def buy_label(self, request):
-        label, now = self._buy(request), self.now()
-        postage = objects.PostageLabel(created_at=now, label_url="label")
-        self.shipments[label.tracking] = objects.Shipment(id="shp", created_at=now, postage_label=postage)
+        label = self._buy(request)
+        self.register(label.tracking)
         if outcome := self.earlier_outcomes.choice(["delivered", "return_to_sender", *[None] * 4]):
             self.scan(label.tracking, outcome, age=timedelta(days=120))
         return structs.replace(label, voidable=True)
+
+    def register(self, number):
+        postage = objects.PostageLabel(created_at=self.now(), label_url="label")
+        self.shipments[number] = objects.Shipment(id="shp", created_at=self.now(), postage_label=postage)
+        return number
 
     def scan(self, number, status, age=timedelta(0)):
         shipment, scan = self.shipments[number], objects.TrackingDetail(status=status, datetime=self.now() - age)
