@@ -65,6 +65,10 @@ class Parcel:
     is_box: bool = False
     lines: tuple[Any, ...] = ()
 
+    def is_cancelling_pick(self) -> bool:
+        """Return whether the pick's cancellation is pending. An earlier poll can still report boxes."""
+        return ":stand-down:" in self.pending_key
+
     def idle_state(self) -> str:
         """Return the state without a pick. The parcel needs a new label if a box has left with its own."""
         return "labeled" if self.tracking or self.buys_label else "created"
@@ -627,7 +631,8 @@ def _handed_over(order: Order, name: str, event: Any) -> None:
     if not event.key.endswith(":shipped"):
         _call_finished("shipped")(order, name, event)
         return
-    require(not parcel.pending_key, f"sent while {parcel.pending_key} is open")
+    require(not parcel.pending_key or parcel.is_cancelling_pick(), f"sent while {parcel.pending_key} is open")
+    parcel.pending_key = ""
     require(parcel.state in ("created", "labeled", "picking"), f"sent while {parcel.state}")
     order.clear_failures("label", "pick", "ship", "stand_down", part=_number(name))
     parcel.state = "shipped"
@@ -693,8 +698,9 @@ def _delivered(order: Order, name: str, _: Any) -> None:
 
 def _units_removed(order: Order, name: str, event: Any) -> None:
     parcel = order.parcels[name]
+    is_late_box = getattr(event, "pick", "") and parcel.is_cancelling_pick()
     require(
-        not parcel.pending_key and parcel.state in ("created", "labeled", "picking"),
+        (is_late_box or not parcel.pending_key) and parcel.state in ("created", "labeled", "picking"),
         f"units taken out while {parcel.state}",
     )
     for units in event.units:
@@ -855,6 +861,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "ContentsConfirmed": lambda order, name, _: require(order.parcels[name].is_shipped(), "confirmed before it left"),
     "UnitsRestored": _units_restored,
     "UnitsSplitOff": _split_off,
+    "UnexpectedBoxReported": lambda *_: require(False, "the modelled service ships only the requested goods"),
     "Delivered": _delivered,
     "UnitsTakenOut": _units_cancelled,
     "UnitsAdded": _units_added,

@@ -27,6 +27,7 @@ ALLOWED_AFTER_CLOSE = {
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
     *("ContactChanged", "EmailResendRequested", "AmountNoticePrepared", "LabelRateRefused"),
+    "UnexpectedBoxReported",
     "ParcelPrinted",  # a download that began before the cancellation
 }
 _DELIVERY = {"Delivered", "Undelivered"}

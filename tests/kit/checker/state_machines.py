@@ -173,6 +173,12 @@ _FULFILLMENT = """
     labelled     BoxSplitOff            labelled
     picking      BoxSplitOff            picking
     leaving      BoxSplitOff            leaving
+    ordering     BoxSplitOff            ordering
+    recalling    BoxSplitOff            recalling
+    ordering     TrackingNamed          named
+    recalling    TrackingNamed          named
+    ordering     HandedOver             gone
+    recalling    HandedOver             gone
     created      TrackingNamed          named
     labelled     TrackingNamed          named
     picking      TrackingNamed          named
@@ -325,10 +331,10 @@ def _with_unused_labels(table: Table) -> Table:
 
 def _with_used_labels(table: Table) -> Table:
     """Allow one box to leave with the parcel's label. That label can then be neither refunded nor used again."""
-    during_pick = ("picking", "recalling", "leaving")
+    during_pick = ("ordering", "picking", "recalling", "leaving")
     without_label = {state: f"{state}, no label" for state in during_pick} | {"labelled": "created", "owed": "down"}
     for (state, event), after in list(table.items()):
-        if state in during_pick and event not in ("HandedOver", "LabelVoided"):
+        if state in during_pick and event != "LabelVoided":
             table[without_label[state], event] = without_label.get(after, after)
         if event == "BoxSplitOff":
             table[state, "LabelledBoxSplitOff"] = without_label[state]
@@ -340,7 +346,7 @@ def _with_late_reports(table: Table) -> Table:
     for state in set(table.values()):
         table |= {(state, event): state for event in ("CheckRequested", "ParcelPacked", "ParcelUnpacked")}
         table |= {(state, event): state for event in ("ParcelPrinted", "PrintoutsDiscarded")}
-        table[state, "UnitsRenumbered"] = state
+        table |= {(state, event): state for event in ("UnitsRenumbered", "UnexpectedBoxReported")}
         stage, comma, label = state.partition(",")
         if stage in {"gone", "collected", "delivered", "undelivered", "down", "owed", "refunding"}:
             table |= {(state, event): state for event in ("SentAnyway", "ContentsConfirmed", "TrackingCorrected")}
@@ -447,6 +453,8 @@ def _unpaired_results(events: Sequence[Event]) -> Iterator[str]:
     for event in events:
         if event.type in START_BY_RESULT.values():
             started = event
+        elif _ends_warehouse_call(event, started):
+            started = None
         elif event.type in START_BY_RESULT and started is not None:
             yield from _result_mismatches(started, event)
             started = None
@@ -454,6 +462,12 @@ def _unpaired_results(events: Sequence[Event]) -> Iterator[str]:
             started = None
         elif event.type == "HandedOver" and not event.data["key"].endswith((":shipped", ":digital")):
             yield f"HandedOver (version {event.version}) has no matching request"
+
+
+def _ends_warehouse_call(event: Event, started: Event | None) -> bool:
+    """A reported shipment ends a pending call to the warehouse, because no response could change it."""
+    is_report = event.type == "HandedOver" and event.data["key"].endswith(":shipped")
+    return is_report and started is not None and started.type in ("PickStarted", "StandDownStarted")
 
 
 def _result_mismatches(started: Event, ended: Event) -> Iterator[str]:

@@ -36,8 +36,8 @@ def _box_violations(events: Sequence[Event]) -> Findings:
     latest_picks: dict[str, str] = {}
     recorded: set[tuple[str, str, str]] = set()
     for index, event in enumerate(events):
-        if event.type == "PickAccepted":
-            latest_picks[event.subject] = event.data["reference"]
+        if event.type in ("PickStarted", "PickAccepted"):  # the key stands in for the reference until the acceptance
+            latest_picks[event.subject] = event.data.get("reference", event.data["key"])
         if event.type != "UnitsSplitOff" or "pick" not in event.data:
             continue
         box = event.data.get("box", "")  # empty if staff reported the part
