@@ -268,10 +268,10 @@ def test_every_action_takes_effect_with_warehouse_services():
 @pytest.mark.parametrize(
     ("bug", "expected", "seed"),
     [
-        ("a known box is recorded again", "twice", 0),
+        ("a known box is recorded again", "twice", 10),
         ("a cancellation's boxes are ignored", "missing", 0),
-        ("a late rejection is ignored", "stuck", 0),
-        ("a short pick writes off the whole shelf", "stock", 0),
+        ("a late rejection is ignored", "stuck", 1),
+        ("a short pick writes off the whole shelf", "stock", 5),
     ],
 )
 def test_the_model_finds_a_seeded_bug_in_warehouse_reports(monkeypatch, bug, expected, seed):

@@ -42,6 +42,7 @@ class ServiceWarehouse(Warehouse):
         self.scans_boxes = False
         self.service = WarehouseService(Random(f"service {seed}"), self.shop.store.now, self._dispatch)
         self.faults = []  # the worker would catch an error that the adapter raises
+        self._news = 0  # the number of responses with a box, a stop or a refused cancellation
         self._written_off = set()  # the references of the short picks that Orderwright has been told about
         setup = WarehouseSetup(sender="service", buys_label=self.random.random() < 0.5)
         self.shop.restart(sender="service", warehouse_setups=dict.fromkeys(WAREHOUSES, setup))
@@ -109,6 +110,16 @@ class ServiceWarehouse(Warehouse):
             raise ViolationError(f"stock: the records of {shelf} are wrong by {error:+}")
         return self.recount(*shelf)
 
+    def find_parcel(self):
+        """The customer also keeps a replacement whose pick the service does not cancel in time."""
+        replaced = [box for box in self.boxes if box.is_lost and box.resolution and self._can_stop(box.replacement)]
+        result = super().find_parcel()
+        for box in replaced:
+            is_picked = any(pick.order_id == box.replacement for pick in self.service.open_picks())
+            if not box.is_lost and (is_picked or not self._can_stop(box.replacement)):
+                self.paid_purchase(box.order_id).found += box.goods
+        return result
+
     def work(self):
         if not self.is_worker_paused:
             self.shop.work()
@@ -139,6 +150,7 @@ class ServiceWarehouse(Warehouse):
             self.backorders.is_checked = False  # the rule does not cover an order that avoids a warehouse
         if report.boxes or report.status != "picking":
             self.was_disturbed = True
+            self._news += 1
             self.log.append(f"    {pick.reference} reports {report.status} with {len(report.boxes)} boxes")
         return report
 
@@ -146,6 +158,7 @@ class ServiceWarehouse(Warehouse):
         pick = self.service.picks[request.reference]
         is_cancelled = self.service.cancel(pick)
         self.was_disturbed = True
+        self._news += bool(pick.boxes) or not is_cancelled
         self.effects["cancellation with boxes" if is_cancelled else "cancellation refused"] += bool(pick.boxes)
         self.log.append(f"    {pick.reference} is cancelled: {is_cancelled}")
         if not is_cancelled:
@@ -215,6 +228,11 @@ class ServiceWarehouse(Warehouse):
     def _open_pick(self):
         picks = self.service.open_picks()
         return self.random.choice(picks) if picks else None
+
+    def _work_with_interference(self):
+        """A box or a stop that is reported during an edit disturbs it, as the actions of people do."""
+        news = self._news
+        return super()._work_with_interference() or self._news > news
 
     def _interferences(self):
         return [[self.send_box], [self.cancel], [self.reject], [self.send_box, self.run_short]]
