@@ -75,6 +75,9 @@ def sent_in_boxes(harness: Harness) -> Expect:
     harness.ship_unit("X-1+1", "TEA")
     harness.cancel("X-1")
     harness.thaw(worker)
+    harness.wait_until(lambda: harness.count("LinesCancelled") == 1)
+    for order_id, number in (("X-0", "2"), ("X-0", "3"), ("X-1", "2")):  # nobody tracks the warehouse's own labels
+        harness.command("orders", "parcel", order_id, number, "delivered")
     harness.await_idle(closed=2, within_s=IDLE_TIMEOUT_S)
     return ALL_CLOSED
 

@@ -365,7 +365,7 @@ def _split_off(model: OrderModel, event: Event) -> None:
 
 def _pick_withdrawn(model: OrderModel, event: Event) -> None:
     parcel = model.parcel_of(event)
-    parcel.state = "planned" if parcel.kind == "shipment" and not parcel.tracking else "labelled"
+    parcel.state = "planned" if parcel.kind == "shipment" and parcel.tracking is None else "labelled"
 
 
 def _units_restored(model: OrderModel, event: Event) -> None:
