@@ -42,10 +42,11 @@ def sent_by_a_warehouse(harness: Harness) -> Expect:
         pick_ms=AN_HOUR_MS,
     )
     assert harness.simulator is not None
-    harness.receive("TEA", 40)
+    harness.receive("TEA", 3)  # if stock remained after the short pick, the order would avoid this warehouse
     harness.submit([make_order("P-0")])
     harness.wait_until(lambda: harness.count("PickAccepted") == 1)
     harness.cancel("P-0")
+    harness.wait_until(lambda: harness.count("LinesCancelled") == 1)
     harness.simulator.behave(pick_ms=0, short_share=1.0)
     harness.submit([make_order("P-1", ("TEA", 3, 900))])
     harness.wait_until(
