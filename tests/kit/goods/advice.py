@@ -51,7 +51,9 @@ class Desk(Facts):
         result = model.do(command, may_fail=False)
         if isinstance(command, c.ResolveParcel | c.ResolveCancelledReplacement) and command.shipping:
             model.paid_purchase(command.order_id).is_shipping_refunded = True
-        if getattr(command, "earlier_refunds", None) == "deduct" and (result.effect.refunded or result.effect.owed):
+        is_deducted = getattr(command, "earlier_refunds", None) == "deduct"
+        is_unpaid = model.paid_purchase(command.order_id).unrecorded  # the refund only lowers the invoice
+        if is_deducted and (result.effect.refunded or result.effect.owed or is_unpaid):
             model.paid_purchase(command.order_id).goodwill = 0  # it is now a part of the refund for the goods
         if isinstance(command, c.RefundOrder) and command.amount is None:  # the shipping of a total loss
             purchase.is_shipping_refunded = True
