@@ -248,7 +248,7 @@ def test_the_packer_who_works_from_paper_finds_a_seeded_bug(monkeypatch, owner, 
 
 @pytest.mark.parametrize(
     "seed",
-    [*slow_after(1, range(4)), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), 48, 91])],
+    [*slow_after(1, range(4)), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), 48, 91, 143])],
 )
 def test_the_records_follow_the_reports_of_warehouse_services(seed):
     model, violations = play(seed, SERVICE_ACTIONS)

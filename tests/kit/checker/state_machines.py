@@ -394,11 +394,12 @@ def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
         surcharge = [event for event in events if event.surcharge == edit]
         yield from _illegal_transitions(_table(_SURCHARGE), surcharge)
         yield from _unpaired_results(surcharge)
+    start = "unused" if events and events[0].surcharge else "new"  # an edit's payment can be refunded at once
     events = [event for event in events if not event.surcharge]
     if category in _TABLES:
         events = _merge_captures(events)
         table = _PARCEL_TABLES[parcel_kind(events[0])] if category == "fulfillment" else _TABLES[category]
-        yield from _illegal_transitions(table, [_name_box(event) for event in _without_free_captures(events)])
+        yield from _illegal_transitions(table, [_name_box(event) for event in _without_free_captures(events)], start)
         yield from _unpaired_results(events)
     yield from _RULES[category](events)
 
@@ -435,8 +436,7 @@ def _same_capture(first: Event, second: Event) -> bool:
     return all(first.data[name] == second.data[name] for name in ("key", "reference", "at"))
 
 
-def _illegal_transitions(table: Table, events: Sequence[Event]) -> Iterator[str]:
-    state = "new"
+def _illegal_transitions(table: Table, events: Sequence[Event], state: str = "new") -> Iterator[str]:
     for event in events:
         next_state = table.get((state, event.type))
         if next_state is None and not (state.endswith("?") and event.type == "OutcomeUnknown"):
