@@ -70,12 +70,12 @@ class ConnectionPool:
         self._idle: list[Connection] = []
         self._closed = False
 
-    def post(self, path: str, *, key: str, body: bytes, request_digest: str = "") -> HttpResponse:
+    def post(self, path: str, *, key: str, body: bytes, headers: Mapping[str, str] | None = None) -> HttpResponse:
         if not _KEY.fullmatch(key):
             raise Poison(f"{key!r} cannot be sent as an idempotency key")
         extra = f"idempotency-key: {key}\r\ncontent-type: {self._content_type}\r\ncontent-length: {len(body)}\r\n"
-        if request_digest:
-            extra += f"request-digest: {request_digest}\r\n"
+        if headers:
+            extra += _format_headers(headers)
         return self._exchange(self._request_head("POST", path, extra) + body)
 
     def get(self, path: str) -> HttpResponse:

@@ -107,7 +107,8 @@ class HttpPaymentGateway(_HttpAdapter):
             amount=request.amount.amount,
             currency=request.amount.currency,
         )
-        response = http_endpoints.REFUND.send(self._pool, request.key, body, request_digest=request.request_digest)
+        headers = {"request-digest": request.request_digest}
+        response = http_endpoints.REFUND.send(self._pool, request.key, body, headers=headers)
         if response.status in http_endpoints.NOT_OFFERED:
             return outside.Refused(code=outside.NOT_OFFERED)
         return parse(response, http_endpoints.REFUND.response_type).to_domain()
@@ -173,7 +174,8 @@ class HttpWarehouse(_HttpAdapter):
         )
         if request.buy_label:
             body["buy_label"] = True
-        return http_endpoints.PICK.call(self._pool, request.key, body).to_domain()
+        response = http_endpoints.PICK.send(self._pool, request.key, body, headers={"order-id": request.order_id})
+        return parse(response, http_endpoints.PICK.response_type).to_domain()
 
     def follow(self, request: outside.FollowPick) -> outside.PickStatus:
         return http_endpoints.FOLLOW.call(self._pool, request.reference).to_domain()

@@ -22,7 +22,7 @@ M = TypeVar("M")
 class Transport(Protocol):
     """Carries requests to one service."""
 
-    def post(self, path: str, *, key: str, body: bytes, request_digest: str = "") -> HttpResponse: ...
+    def post(self, path: str, *, key: str, body: bytes, headers: Mapping[str, str] | None = None) -> HttpResponse: ...
 
     def get(self, path: str) -> HttpResponse: ...
 
@@ -58,11 +58,13 @@ class Mutation(Generic[B, M]):
         """Send the request and return the parsed response. See `parse` for the errors raised."""
         return parse(self.send(pool, key, body), self.response_type)
 
-    def send(self, pool: Transport, key: str, body: B, *, request_digest: str = "") -> HttpResponse:
-        """Send the request and return the raw response. The digest is a header, which older services ignore."""
-        if request_digest:
-            return pool.post(self.path, key=key, body=orjson.dumps(body), request_digest=request_digest)
-        return pool.post(self.path, key=key, body=orjson.dumps(body))
+    def send(self, pool: Transport, key: str, body: B, *, headers: Mapping[str, str] | None = None) -> HttpResponse:
+        """Send the request and return the raw response. Empty headers are omitted.
+
+        A value that a release adds to every request is a header, because a retry after the upgrade must keep its body.
+        """
+        present = {name: value for name, value in (headers or {}).items() if value}
+        return pool.post(self.path, key=key, body=orjson.dumps(body), headers=present)
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,9 +146,9 @@ PARCEL = StatusLookup("Look up a carrier request", "/carrier/operations/{key}", 
 
 PICK = Mutation("Pick, pack and ship a parcel", "/warehouse/picks", requests.Pick, responses.PICK_REQUESTED)
 STAND_DOWN = Mutation(
-    "Cancel a pick that has not shipped", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
+    "Cancel the unshipped units of a pick", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
 )
-FOLLOW = Query("Get the status of a pick", "/warehouse/picks/{reference}", responses.PICK_STATUS)
+FOLLOW = Query("Get the shipped boxes and the status of a pick", "/warehouse/picks/{reference}", responses.PICK_STATUS)
 PICKING = StatusLookup("Look up a warehouse request", "/warehouse/operations/{key}", responses.PICK, UNKNOWN_KEY)
 
 NOTIFY = Mutation("Send an email to a customer", "/mail/messages", requests.Notify, responses.SENT)

@@ -8,7 +8,7 @@ IDs, even if a different worker process sends it. `InProcessServices` works only
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
 
 import orjson
@@ -71,11 +71,10 @@ class InProcessTransport:
     def __init__(self, simulator: EmbeddedSimulator) -> None:
         self._simulator = simulator
 
-    def post(self, path: str, *, key: str, body: bytes, request_digest: str = "") -> HttpResponse:
-        headers = {b"idempotency-key": key.encode(), b"content-type": b"application/json"}
-        if request_digest:
-            headers[b"request-digest"] = request_digest.encode()
-        return self._exchange(Request(method="POST", path=path, headers=headers, body=body))
+    def post(self, path: str, *, key: str, body: bytes, headers: Mapping[str, str] | None = None) -> HttpResponse:
+        all_headers = {"idempotency-key": key, "content-type": "application/json", **(headers or {})}
+        encoded = {name.encode(): value.encode() for name, value in all_headers.items()}
+        return self._exchange(Request(method="POST", path=path, headers=encoded, body=body))
 
     def get(self, path: str) -> HttpResponse:
         return self._exchange(Request(method="GET", path=path, headers={}, body=b""))

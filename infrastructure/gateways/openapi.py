@@ -10,7 +10,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
-from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, REFUND, Mutation, Operation
+from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, PICK, REFUND, Mutation, Operation
 
 JsonObject = dict[str, Any]
 
@@ -43,6 +43,14 @@ _REQUEST_DIGEST: JsonObject = {
     "schema": {"type": "string", "maxLength": 32},
     "description": "Return it as `request_digest`. It identifies a repeated refund request after a database restore",
 }
+_ORDER_ID: JsonObject = {
+    "name": "Order-Id",
+    "in": "header",
+    "schema": {"type": "string"},
+    "description": "The shop's order ID, as percent-encoded UTF-8",
+    "example": "WEB-2001",
+}
+_EXTRA_HEADERS = {REFUND.path: [_REQUEST_DIGEST], PICK.path: [_ORDER_ID]}
 _RETRY_AFTER: JsonObject = {"Retry-After": {"schema": {"type": "string"}, "description": "Seconds or an HTTP date"}}
 _SECURITY_SCHEMES: JsonObject = {
     "token": {
@@ -73,7 +81,7 @@ _WEBHOOK: JsonObject = {
                             "type": "string",
                             "maxLength": 1000,
                             "pattern": IDEMPOTENCY_KEY_PATTERN,
-                            "description": "The `Idempotency-Key` of the request whose status changed",
+                            "description": "The `Idempotency-Key` of the request whose status changed, such as a pick",
                         }
                     },
                 }
@@ -132,7 +140,7 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
     if isinstance(operation, Mutation):
         return {
             **common,
-            "parameters": [_KEY, _REQUEST_DIGEST] if operation is REFUND else [_KEY],
+            "parameters": [_KEY, *_EXTRA_HEADERS.get(operation.path, [])],
             "requestBody": {"required": True, **_json(schemas[f"body {operation.path}"])},
             "responses": results | _errors("400", "401", "409", "429", "default"),
         }

@@ -95,11 +95,12 @@ def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown |
 
     A card number is an incident, because the response cannot be stored and a retry would return it again.
     """
-    problems = [detail["type"] for detail in error.errors(include_url=False, include_input=False)]
+    details = error.errors(include_url=False, include_input=False)
     returned = f"the service returned status {status}"
-    if CARD_NUMBER in problems:
+    if any(detail["type"] == CARD_NUMBER for detail in details):
         return Incident(f"{returned} with a card number in the body; the response was discarded")
-    return OutcomeUnknown(f"{returned} with an invalid response body: {', '.join(problems[:3])}")
+    problems = [f"{detail['type']} at {'.'.join(map(str, detail['loc'])) or 'the top level'}" for detail in details[:3]]
+    return OutcomeUnknown(f"{returned} with an invalid response body: {', '.join(problems)}")
 
 
 def is_json(response: HttpResponse) -> bool:

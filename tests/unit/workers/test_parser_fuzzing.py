@@ -20,8 +20,13 @@ from orderwright.application.settings.loader import load
 from orderwright.application.shipping.shipment_csv import read_shipments
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockTable, skip_totals
-from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown
+from orderwright.domain.outside import PickStatus, PickStoodDown
+from orderwright.domain.outside_results import check_result
+from orderwright.infrastructure.gateways import responses
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
+from orderwright.infrastructure.gateways.response_classification import parse
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, parse_message
 from tests.kit import stock_exports
@@ -126,6 +131,35 @@ def test_corrupted_workbook_is_parsed_or_rejected(
             target.writestr(part, data)
     with suppress(CommandRefused):
         read(path)
+
+
+@pytest.mark.parametrize("result", ["picking", "shipped", "short", "rejected", "on_hold", "stood_down"])
+@given(
+    field=st.sampled_from(
+        ["", "boxes", "reason", "id", "units", "tracking", "carrier", "at", "line", "sku", "quantity"]
+    ),
+    value=st.recursive(
+        st.none() | st.booleans() | st.integers() | st.floats() | st.text(),
+        lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(max_size=3), inner, max_size=2),
+        max_leaves=3,
+    ),
+    edits=st.lists(corruptions, max_size=2),
+)
+def test_corrupted_warehouse_report_is_parsed_or_rejected(
+    result: str, field: str, value: object, edits: list[tuple[int, int, bytes]]
+) -> None:
+    units = {"line": 1, "sku": "#CUP", "quantity": 2}
+    box = {"id": "1", "units": [units], "tracking": "T-1", "carrier": "UPS", "at": MOVEMENT["at"]}
+    report = {"result": result, "boxes": [box], "reason": "damaged"}
+    for part in (units, box, report):
+        part.update({field: value} if field in part else {})
+    body = json.dumps(report | {"at": MOVEMENT["at"], "reference": "r", "missing": [units]}).encode()
+    for offset, size, replacement in edits:
+        body = body[:offset] + replacement + body[offset + size :]
+    response = HttpResponse(status=200, headers={"content-type": "application/json"}, body=body)
+    with suppress(OutcomeUnknown):
+        answer = parse(response, responses.STOOD_DOWN if result == "stood_down" else responses.PICK_STATUS).to_domain()
+        check_result(answer, PickStatus | PickStoodDown, method="Warehouse.follow")
 
 
 def test_oversized_amount_is_rejected(tmp_path: Path) -> None:
