@@ -43,6 +43,9 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
         ),
     ] = "{}",
     *,
+    webhook_url: Annotated[
+        str, typer.Option(help="URL of /webhooks/services for the warehouse's webhooks, signed with service_token")
+    ] = "",
     exposed: Annotated[
         bool, typer.Option("--exposed", help="allow unauthenticated access from other machines")
     ] = False,
@@ -60,6 +63,9 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
             f"--host {host} would let other machines reach the simulator without authentication; if you want that, "
             "also pass --exposed"
         )
+    token = cli.settings.service_token
+    if webhook_url and not token:
+        raise Misconfigured("--webhook-url needs the setting service_token, which signs the webhooks")
     try:
         import httptools  # noqa: F401 - availability check
     except ImportError:
@@ -83,6 +89,8 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
                 seed=seed,
                 behavior=configuration,
                 heartbeat=heartbeat,
+                webhook_url=webhook_url,
+                webhook_token=token.get_secret_value() if token else "",
             )
         )
     except LedgerInUse as error:

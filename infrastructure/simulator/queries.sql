@@ -113,9 +113,29 @@ INSERT INTO picks (reference, key, fulfillment_id, warehouse, service, tracking,
 VALUES (:reference, :key, :fulfillment_id, :warehouse, :service, :tracking, :units, :missing, :due, :at, :ready_at)
 
 -- name: find_pick
-SELECT picks.tracking, picks.missing, picks.at, picks.ready_at, picks.shipped_at, stand_downs.at
-FROM picks LEFT JOIN stand_downs ON stand_downs.reference = picks.reference
+SELECT picks.tracking, picks.missing, picks.at, picks.ready_at, picks.shipped_at, stand_downs.at,
+    picks.units, pick_plans.first_box_at, pick_plans.corrects, pick_plans.stop
+FROM picks LEFT JOIN stand_downs USING (reference) LEFT JOIN pick_plans USING (reference)
 WHERE picks.reference = :reference
+
+-- name: add_pick_plan
+INSERT INTO pick_plans (reference, first_box_at, corrects, stop) VALUES (:reference, :first_box_at, :corrects, :stop)
+
+-- name: add_box
+INSERT INTO boxes (reference, number, units, tracking, at)
+SELECT :reference, COUNT(*) + 1, :units, :tracking, :at FROM boxes WHERE reference = :reference
+
+-- name: find_boxes
+SELECT number, units, tracking, at FROM boxes WHERE reference = :reference ORDER BY number
+
+-- name: finish_pick_now
+UPDATE picks SET ready_at = :at WHERE reference = :reference
+
+-- name: changed_picks
+-- The keys of the picks whose status changed in a period.
+SELECT DISTINCT picks.key
+FROM picks LEFT JOIN pick_plans USING (reference) LEFT JOIN boxes USING (reference)
+WHERE ready_at BETWEEN :since AND :until OR first_box_at BETWEEN :since AND :until OR boxes.at BETWEEN :since AND :until
 
 -- name: ship_pick
 UPDATE picks SET shipped_at = ready_at WHERE reference = :reference

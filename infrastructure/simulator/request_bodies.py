@@ -104,6 +104,11 @@ class StandDown(Body):
     reference: Text
 
 
+class ShipUnit(Body):
+    reference: Text
+    sku: Text
+
+
 class Message(Body):
     order_id: Text
     customer_id: Text

@@ -64,6 +64,7 @@ _ROUTES: dict[str, _Route] = {
     "/carrier/handovers": _Route("hand_over", request_bodies.HandOver, carrier.hand_over),
     "/warehouse/picks": _Route("pick", request_bodies.Pick, warehouse.pick),
     "/warehouse/stand-downs": _Route("stand_down", request_bodies.StandDown, warehouse.stand_down),
+    "/warehouse/boxes": _Route("ship_unit", request_bodies.ShipUnit, warehouse.ship_unit),
     "/mail/messages": _Route("notify", request_bodies.Message, risk_and_email.notify),
 }
 

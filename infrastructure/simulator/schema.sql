@@ -132,6 +132,24 @@ CREATE TABLE IF NOT EXISTS picks (
 ) STRICT;
 CREATE INDEX IF NOT EXISTS picks_by_fulfillment ON picks (fulfillment_id);
 
+-- What will happen to an accepted pick that does not simply ship in one box.
+CREATE TABLE IF NOT EXISTS pick_plans (
+    reference    TEXT PRIMARY KEY REFERENCES picks (reference),
+    first_box_at INTEGER,                     -- when one unit leaves ahead of the rest
+    corrects     INTEGER NOT NULL,            -- whether early boxes have a wrong tracking number until ready_at
+    stop         TEXT                         -- rejected or on_hold: the status from ready_at on
+) STRICT;
+
+-- The boxes that have left, for picks that ship in parts.
+CREATE TABLE IF NOT EXISTS boxes (
+    reference TEXT NOT NULL REFERENCES picks (reference),
+    number    INTEGER NOT NULL,
+    units     TEXT NOT NULL,                  -- a JSON object of quantities by SKU
+    tracking  TEXT NOT NULL,
+    at        INTEGER NOT NULL,
+    PRIMARY KEY (reference, number)
+) STRICT;
+
 CREATE TABLE IF NOT EXISTS stand_downs (
     reference TEXT PRIMARY KEY REFERENCES picks (reference),
     key       TEXT NOT NULL,

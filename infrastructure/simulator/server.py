@@ -26,6 +26,7 @@ from orderwright.infrastructure.simulator.connection import Connection
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.router import Request, Router
 from orderwright.infrastructure.simulator.settings import Behavior
+from orderwright.infrastructure.simulator.webhooks import send_webhooks
 
 HOST = "127.0.0.1"
 DRAIN_TIMEOUT_S = 10.0
@@ -37,7 +38,10 @@ log = get_logger()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SimulatorConfig:
-    """Server options. Port 0 selects a free port, written to `port_file`. `seed` determines all random outcomes."""
+    """Server options. Port 0 selects a free port, written to `port_file`. `seed` determines all random outcomes.
+
+    If `webhook_url` is set, the warehouse announces its changes there, and signs them with `webhook_token`.
+    """
 
     ledger: Path
     host: str = HOST
@@ -46,6 +50,8 @@ class SimulatorConfig:
     seed: int = 0
     behavior: Behavior = field(default_factory=Behavior)
     heartbeat: HeartbeatPort = field(default_factory=NullHeartbeat)
+    webhook_url: str = ""
+    webhook_token: str = field(default="", repr=False)
 
 
 def serve(config: SimulatorConfig) -> None:
@@ -125,12 +131,17 @@ async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
         temporary = config.port_file.with_name(config.port_file.name + ".part")
         temporary.write_text(f"{port}\n", encoding="ascii")
         temporary.replace(config.port_file)
+    webhooks = None
+    if config.webhook_url:
+        webhooks = asyncio.create_task(send_webhooks(ledger, url=config.webhook_url, token=config.webhook_token))
     while not stopping.is_set():
         config.heartbeat.beat(reached=True)
         with suppress(TimeoutError):
             await asyncio.wait_for(stopping.wait(), HEARTBEAT_INTERVAL_S)
     config.heartbeat.beat(reached=False)
     log.info("simulator stopping", open_connections=len(connections))
+    if webhooks:
+        webhooks.cancel()
     server.close()
     await _drain(connections)
 

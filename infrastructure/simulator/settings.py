@@ -23,6 +23,7 @@ Operation = Literal[
     "pick",
     "follow",
     "stand_down",
+    "ship_unit",
     "notify",
     "inquire",
 ]
@@ -108,6 +109,9 @@ class Behavior(StrictModel):
     - `prepaid_share`: orders that the checkout has charged, so that an authorization returns `captured`.
     - `pending_share`: payment, carrier and warehouse operations that stay `pending` for `pending_ms`.
     - `short_share`: picks with one unit missing.
+    - `split_share`: picks of several units, of which one leaves in its own box after half of the pick's time.
+    - `corrected_share`: picks whose early boxes have a wrong tracking number until the pick's time is over.
+    - `late_rejection_share`, `on_hold_share`: accepted picks that the warehouse rejects or holds instead of finishing.
     - `sample_labels`: return a printable label. The ledger then stores it, including the address.
     - `label_bytes`: return a label file of this size instead, for load tests. It is incompressible and not printable.
     - `drop_offs`: tracking a parcel counts as its handover, even if none was reported.
@@ -131,6 +135,10 @@ class Behavior(StrictModel):
     pick_jitter_ms: Milliseconds = 0
     short_share: Probability = 0.0
     refused_pick_share: Probability = 0.0
+    split_share: Probability = 0.0
+    corrected_share: Probability = 0.0
+    late_rejection_share: Probability = 0.0
+    on_hold_share: Probability = 0.0
     drop_offs: bool = False
     sample_labels: bool = False
     label_bytes: Annotated[int, Field(ge=0, le=750_000)] = 0  # in Base64, this fits a response of 1 MiB

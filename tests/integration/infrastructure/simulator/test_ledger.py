@@ -11,7 +11,7 @@ from tests.kit.contracts.gateways import authorization, capture, refund
 from tests.kit.servers.http_gateways import http_gateways
 from tests.kit.servers.simulator import Simulator
 
-NEWER_TABLES = ("refunds", "stand_downs", "picks")
+NEWER_TABLES = ("refunds", "stand_downs", "boxes", "pick_plans", "picks")
 """Tables that the first release did not have."""
 
 
