@@ -102,6 +102,7 @@ class CheckRunner:
         looks_up_keys: Whether recovery relies on the status lookup, because the adapter has no history of calls.
         warehouse: The sender of labels, and the warehouse of picks.
         buys_labels: Whether that warehouse buys its labels.
+        ship_unit: Given a pick's reference and a SKU, makes the sandbox ship one unit in a box of its own.
         ship_to: The address of the test customer.
         timeout_s: The maximum time to wait for a final response.
     """
@@ -123,6 +124,7 @@ class CheckRunner:
     test_payment: Callable[[Money, bool], str | None] | None = None
     reads_checkouts: bool = False
     looks_up_keys: bool = True
+    ship_unit: Callable[[str, str], object] | None = None
 
     def new_order_id(self) -> str:
         """Return a new, unique order ID."""
@@ -335,7 +337,7 @@ def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     )
 
 
-def _format_value(value: object) -> str:
+def _format_value(value: object) -> str:  # noqa: PLR0911 - one per type
     match value:
         case Money():
             return f"{value.amount} {value.currency}"
@@ -343,9 +345,11 @@ def _format_value(value: object) -> str:
             return value.isoformat(timespec="seconds")
         case timedelta():
             return f"{value.total_seconds():g} s"
-        case tuple():
+        case tuple() | list():
             return " and ".join(map(_format_value, value))
         case Units():
             return f"{value.quantity} x {value.sku}"
+        case outside.ShippedBox():
+            return f"[{value.id}: {_format_value(value.units)}]"
         case _:
             return str(value)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
@@ -64,8 +65,15 @@ def check(  # noqa: PLR0913 - one parameter per option
         str, typer.Option(help="currency to use when testing a payment service or a risk service")
     ] = "EUR",
     sku: Annotated[
-        str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have this SKU in stock")
+        str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have 10 units in stock")
     ] = "CHECK",
+    ship_command: Annotated[
+        str,
+        typer.Option(
+            help="command that makes a warehouse's sandbox ship one unit in a box of its own, and exits when the box "
+            "has left; it receives the pick's reference and the SKU. Without it, boxes are not checked"
+        ),
+    ] = "",
     warehouse: Annotated[
         str, typer.Option(help="ID of the warehouse whose service to test (default: the setting warehouse_service)")
     ] = "",
@@ -123,6 +131,7 @@ def check(  # noqa: PLR0913 - one parameter per option
             looks_up_keys=not gateway.has_payment_history(),
             warehouse=(warehouse or "MAIN") if name == "warehouse" else origin,
             buys_labels=any(item.buys_labels for item in cli.settings.warehouses if item.id == warehouse),
+            ship_unit=partial(_run_ship_command, ship_command, timeout) if ship_command else None,
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )
@@ -152,11 +161,18 @@ def openapi(
 
 def _run_token_command(command_line: str, timeout_s: float, amount: "Money", captured: bool) -> str | None:
     payment = [str(amount.amount), amount.currency, "captured" if captured else "authorized"]
+    return _run_command("--token-command", command_line, payment, timeout_s).strip() or None
+
+
+def _run_ship_command(command_line: str, timeout_s: float, reference: str, sku: str) -> None:
+    _run_command("--ship-command", command_line, [reference, decode_id(sku)], timeout_s)
+
+
+def _run_command(option: str, command_line: str, arguments: list[str], timeout_s: float) -> str:
     try:
-        output = subprocess.check_output([*shlex.split(command_line), *payment], text=True, timeout=timeout_s)
+        return subprocess.check_output([*shlex.split(command_line), *arguments], text=True, timeout=timeout_s)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
-        raise Misconfigured(f"--token-command failed: {error}") from None
-    return output.strip() or None
+        raise Misconfigured(f"{option} failed: {error}") from None
 
 
 def _require_test_mode(mode: str, *, is_test: bool) -> None:

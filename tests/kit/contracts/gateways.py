@@ -7,6 +7,7 @@ Subclasses provide a `harness` fixture. Tests may share a simulator, so they use
 totals.
 """
 
+import json
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -109,10 +110,20 @@ class Harness(ABC):
         assert isinstance(response, PickAccepted)
         return response.reference
 
+    def ship_unit(self, reference: str, sku: str) -> None:
+        """Make the simulator ship one unit of a pick in a box of its own."""
+        ship_unit(self.warehouse, reference, sku)
+
     def labelled(self, order_id: str) -> LabelBought:
         response = self.outside.carrier.buy_label(label(order_id))
         assert isinstance(response, LabelBought)
         return response
+
+
+def ship_unit(warehouse: Any, reference: str, sku: str) -> None:
+    """Use the connection of an HTTP or in-process adapter to make its simulator ship one unit."""
+    body = json.dumps({"reference": reference, "sku": sku}).encode()
+    assert warehouse._pool.post("/warehouse/boxes", key=uuid4().hex, body=body).status == 200
 
 
 def authorization(order_id: str, ordinal: int = 1, amount: int = 1000) -> AuthorizePayment:
@@ -214,6 +225,17 @@ EXCLUDED_CHECKS = {
     "Requests with an invalid token are rejected",
 }
 """Checks that need a service configured to decline or reject requests."""
+OPEN_PICK_CHECKS = {
+    "A pick can be cancelled unless the parcel has shipped",
+    "The status of a pick lists every box that has left",
+    "A cancellation lists the boxes that had left",
+}
+"""Checks that need a warehouse that does not ship at once."""
+
+
+def run_configured_check(check: Check, harness: Harness) -> set[Answer]:
+    harness.behave(pick_ms=3_600_000 if check.description in OPEN_PICK_CHECKS else 0)
+    return run_check(check, harness, ship_unit=harness.ship_unit)
 
 
 class GatewayContract:
@@ -229,15 +251,15 @@ class GatewayContract:
         ids=lambda check: check.description,
     )
     def test_conformance_check_passes(self, harness: Harness, check: Check) -> None:
-        run_check(check, harness)
+        run_configured_check(check, harness)
 
     def test_rejections_have_specific_error_codes(self, harness: Harness) -> None:
         checks = [check for checks in CHECKS.values() for check in checks if check.description not in EXCLUDED_CHECKS]
-        responses = set[Answer]().union(*(run_check(check, harness) for check in checks))
+        responses = set[Answer]().union(*(run_configured_check(check, harness) for check in checks))
         assert {response.code for response in responses if isinstance(response, Refused)} == {
             *("amount_exceeds_authorized", "authorization_voided", "nothing_to_void", "unknown_authorization"),
             *("amount_exceeds_captured", "unknown_capture"),
-            *("label_refunded", "already_accepted", "already_shipped", "unknown_pick"),
+            *("label_refunded", "already_accepted", "unknown_pick"),
         }
 
     # risk
@@ -512,6 +534,40 @@ class GatewayContract:
                 immediate.append(response.missing)
         one_of_each = {(Units(line=1, sku="CUP", quantity=1),), (Units(line=2, sku="%23POT", quantity=1),)}
         assert set(immediate) == set(later) == one_of_each
+
+    def test_a_split_pick_lists_both_boxes_by_sku_with_their_times(self, harness: Harness, order: str) -> None:
+        harness.behave(split_share=1.0)
+        reference = harness.picked(pick(order, harness.labelled(order).tracking))
+        status = harness.warehouse.follow(FollowPick(reference=reference))
+        first, last = status.boxes
+        cup, pot = Units(line=0, sku="CUP", quantity=1), Units(line=0, sku="%23POT", quantity=1)
+        assert (status.status, first.units, last.units) == ("shipped", (cup,), (cup, pot))
+        assert (first.tracking, first.carrier, last.tracking) == (f"NP-{reference}-1", "Northpost", "")
+        assert first.at == last.at == status.at
+
+    @pytest.mark.parametrize(
+        ("share", "result", "reason"),
+        [("late_rejection_share", "rejected", "restricted_goods"), ("on_hold_share", "on_hold", "incorrect_address")],
+    )
+    def test_a_stopped_pick_has_a_reason_and_keeps_its_box(
+        self, harness: Harness, order: str, share: str, result: str, reason: str
+    ) -> None:
+        harness.behave(split_share=1.0, **{share: 1.0})
+        reference = harness.picked(pick(order))
+        status = harness.warehouse.follow(FollowPick(reference=reference))
+        assert (status.status, status.reason, len(status.boxes)) == (result, reason, 1)
+        cancelled = harness.warehouse.stand_down(StandDownPick(key=f"{order}:stand-down:1", reference=reference))
+        assert cancelled == PickStoodDown(reference=reference, boxes=status.boxes)
+
+    def test_a_later_report_corrects_the_tracking_number_of_a_box(self, harness: Harness, order: str) -> None:
+        harness.behave(split_share=1.0, corrected_share=1.0, pick_ms=3_600_000)
+        request = FollowPick(reference=harness.picked(pick(order)))
+        harness.ship_unit(request.reference, "CUP")
+        [wrong] = harness.warehouse.follow(request).boxes
+        harness.ship_unit(request.reference, "CUP")
+        harness.ship_unit(request.reference, "#POT")
+        corrected, _, _ = harness.warehouse.follow(request).boxes
+        assert corrected == replace(wrong, tracking=f"NP-{request.reference}-1") != wrong
 
     def test_status_lookup_recovers_a_lost_pick_response(self, harness: Harness, order: str) -> None:
         harness.behave(lost_answer=1.0)

@@ -3,6 +3,7 @@
 import json
 import re
 from contextlib import closing
+from functools import partial
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
+from tests.kit.contracts.gateways import pick, ship_unit
 from tests.kit.orders import eur
 from tests.kit.servers.http_gateways import http_gateways
 from tests.kit.servers.scripted_server import respond_with, scripted_server
@@ -75,6 +77,8 @@ def assert_documented(exchange: Exchange) -> str:
     if method == "post":
         key = documented["parameters"][0]
         assert re.fullmatch(key["schema"]["pattern"], headers[key["name"].lower()])
+        own_headers = headers.keys() & {"order-id", "request-digest"}
+        assert own_headers <= {parameter["name"].lower() for parameter in documented["parameters"]}
         assert_matches_schema(body, documented["requestBody"]["content"])
         schema = resolve(documented["requestBody"]["content"]["application/json"]["schema"])
         assert json.loads(body).keys() <= schema["properties"].keys()
@@ -95,7 +99,9 @@ SCENARIOS: list[dict[str, Any]] = [
 
 def test_all_client_and_simulator_traffic_is_documented(simulator: Simulator, recorded: list[Exchange]) -> None:
     router = http_gateways(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
-    runner = CheckRunner(service=router, timeout_s=0.1, sleep=lambda _: None)
+    runner = CheckRunner(
+        service=router, timeout_s=0.1, sleep=lambda _: None, ship_unit=partial(ship_unit, router.warehouse)
+    )
     simulator.behave(pick_ms=3_600_000)  # keep picks open so that they can be cancelled
     for checks in CHECKS.values():
         assert "fail" not in {result.state for result in run_checks(checks, runner)}
@@ -104,10 +110,14 @@ def test_all_client_and_simulator_traffic_is_documented(simulator: Simulator, re
         simulator.behave(**scenario)
         for checks in CHECKS.values():
             list(run_checks(checks[:1], runner))
+    for share in ("late_rejection_share", "on_hold_share"):
+        simulator.reset()
+        simulator.behave(split_share=1.0, **{share: 1.0})
+        router.warehouse.follow(outside.FollowPick(reference=router.warehouse.pick(pick(share)).reference))
     simulator.reset()
     assert list(fetch_ledger_pages(simulator.url, deadline_s=10))
     router.close()
-    documented = {assert_documented(exchange) for exchange in recorded}
+    documented = {assert_documented(exchange) for exchange in recorded if exchange[1] != "/warehouse/boxes"}
     expected = {
         f"{method} {path} 200"
         for path, methods in DOCUMENT["paths"].items()
