@@ -1,10 +1,12 @@
 """The example custom services process orders and pass the conformance checks."""
 
 import json
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
@@ -23,6 +25,7 @@ from tests.system.e2e.order_commands import order, place, receive
 
 EXAMPLES = ROOT / "examples"
 TOKEN = "shared with the warehouse"
+BOX_CHECKS = ["The status of a pick lists every box that has left", "A cancellation lists the boxes that had left"]
 
 
 def request_json(url: str, body: bytes | None = None, *, token: str = TOKEN) -> Any:
@@ -91,6 +94,74 @@ def test_example_warehouse_ships_a_scanned_parcel(program: Program, simulator: S
     assert simulator.summary()["captured"] == {"EUR": 1500}
 
 
+def open_pick(url: str) -> tuple[str, Any]:
+    """Wait for the example's only open pick, and return its reference and request."""
+    await_that(lambda: request_json(f"{url}/slips")["to_pick"])
+    [(reference, slip)] = request_json(f"{url}/slips")["to_pick"].items()
+    return reference, slip
+
+
+def staff(url: str, **body: object) -> Any:
+    return request_json(url, json.dumps(body).encode())
+
+
+@pytest.mark.parametrize("result", ["rejected", "on_hold"])
+def test_example_warehouse_stops_a_pick_after_a_box_and_later_ships_the_rest(
+    program: Program, simulator: Simulator, tmp_path: Path, result: str
+) -> None:
+    simulator.behave(drop_offs=True)
+    receive(program, "TEA", 3)
+    receive(program, "CUP", 1)
+    with (
+        warehouse(program, "test") as url,
+        program.running(
+            *("worker", "--gateway-url", simulator.url),
+            ORDERWRIGHT_WAREHOUSE_SERVICE=url,
+            ORDERWRIGHT_SERVICE_TOKEN=TOKEN,
+        ),
+    ):
+        place(program, tmp_path, 1, order_id="#2027/é 1")
+        reference, slip = open_pick(url)
+        assert slip["order_id"] == "#2027/é 1"
+        staff(f"{url}/scans/{reference}", units=[{"sku": "CUP", "quantity": 1}], tracking="T-wrong", carrier="UPS")
+        staff(f"{url}/labels/{reference}", id="1", tracking="T-1")
+        staff(f"{url}/stops/{reference}", result=result, reason="damaged")
+        assert request_json(f"{url}/warehouse/picks/{reference}")["boxes"][0]["tracking"] == "T-1"
+        await_that(lambda: order(program, "#2027/é 1")["holds"] and simulator.summary()["captured"] == {"EUR": 500})
+        assert program.call("orders", "release", "#2027/é 1").code == 0
+        reference, slip = open_pick(url)
+        assert [(entry["sku"], entry["quantity"]) for entry in slip["units"]] == [("TEA", 3)]
+        staff(f"{url}/scans/{reference}")
+        await_that(lambda: simulator.summary()["captured"] == {"EUR": 1500})
+
+
+def test_example_warehouse_counts_its_stock_before_orderwright_learns_of_a_box(
+    program: Program, simulator: Simulator, tmp_path: Path
+) -> None:
+    simulator.behave(drop_offs=True)
+    receive(program, "TEA", 100)
+    receive(program, "CUP", 1)
+    port = reserve_port()
+    api_token = program.call("tokens", "create", "warehouse", "--scope", "warehouse").out.strip()
+    with (
+        warehouse(program, "test", API=f"http://127.0.0.1:{port}/api/v1", API_TOKEN=api_token) as url,
+        program.running("web", "--serve", "api", "--port", str(port)),
+    ):
+        settings = {"ORDERWRIGHT_WAREHOUSE_SERVICE": url, "ORDERWRIGHT_SERVICE_TOKEN": TOKEN}
+        with program.running("worker", "--gateway-url", simulator.url, **settings) as worker:
+            place(program, tmp_path, 1)
+            reference, _ = open_pick(url)
+            await_that(lambda: "PickAccepted" in {event["type"] for event in order(program)["events"]})
+            worker.stop()
+        staff(f"{url}/scans/{reference}")
+        await_that(lambda: is_listening(port))
+        staff(f"{url}/counts/TEA", warehouse="MAIN", quantity=97)
+        with program.running("worker", "--gateway-url", simulator.url, **settings):
+            await_that(lambda: order(program)["outcome"] == "delivered")
+    (tmp_path / "count.csv").write_text("warehouse,sku,on_hand\nMAIN,TEA,97\nMAIN,CUP,0\n", encoding="utf-8")
+    assert program.call("reconcile", "--count", "count.csv", "--json").json() == []
+
+
 def is_listening(port: int) -> bool:
     """Return whether the web process responds to its health check."""
     try:
@@ -102,7 +173,15 @@ def is_listening(port: int) -> bool:
 
 def test_example_warehouse_conforms_and_requires_its_token(program: Program) -> None:
     with warehouse(program, "test") as url:
-        assert conformance_issues(program, "warehouse", url, ORDERWRIGHT_SERVICE_TOKEN=TOKEN) == {}
+        ship = shlex.join([sys.executable, str(EXAMPLES / "warehouse_service.py"), url.rpartition(":")[2], "ship"])
+        check = partial(conformance_issues, program, "warehouse", url, ORDERWRIGHT_SERVICE_TOKEN=TOKEN)
+        assert check("--ship-command", ship, "--sku", "#CUP 1") == {}
+        assert check() == {"skip": BOX_CHECKS}
+        assert check("--ship-command", "true", "--timeout", "0.2") == {"fail": BOX_CHECKS}
+        broken = program.call(
+            "services", "check", "warehouse", url, "--ship-command", "false", ORDERWRIGHT_SERVICE_TOKEN=TOKEN
+        )
+        assert (broken.code, "--ship-command failed" in broken.err) == (3, True)
         with pytest.raises(HTTPError, match="401") as rejected:
             request_json(f"{url}/slips", token="somebody else's")
         rejected.value.close()
