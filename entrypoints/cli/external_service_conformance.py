@@ -65,7 +65,7 @@ def check(  # noqa: PLR0913 - one parameter per option
         str, typer.Option(help="currency to use when testing a payment service or a risk service")
     ] = "EUR",
     sku: Annotated[
-        str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have 10 units in stock")
+        str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have 20 units in stock")
     ] = "CHECK",
     ship_command: Annotated[
         str,

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from orderwright import Client, CommandRefused
-from orderwright.commands import CancelOrder, ReleaseOrder
+from orderwright.commands import CancelOrder, ReleaseOrder, ShipParcel
 from orderwright.models import Order
 from tests.kit.postgres.backups import GUIDE, execute, run_script
 from tests.kit.program import Program
@@ -72,8 +72,11 @@ class Shop:
             yield client
 
     def wait(self, condition: Callable[[], object]) -> None:
-        jobs = "SELECT order_id, step, state, last_error FROM step_runs"
-        await_that(condition, lambda: execute(self.dsn, jobs), within_s=self.within_s, interval_s=0.1)
+        def describe() -> str:
+            jobs = execute(self.dsn, "SELECT order_id, step, state, last_error FROM step_runs WHERE step <> 'deliver'")
+            return f"{jobs} {self.program.call('attention', 'list', '--json').out}"
+
+        await_that(condition, describe, within_s=self.within_s, interval_s=0.1)
 
     def await_picks(self, numbers: range) -> None:
         self.wait(lambda: set(ids(numbers)) <= self.warehouse.picks().keys())
@@ -83,6 +86,17 @@ class Shop:
         for order_id in order_ids:
             with suppress(CommandRefused):  # the last box has left
                 client.execute(CancelOrder(order_id))
+
+    def resolve_hold(self, client: Client, order: Order) -> None:
+        """Release a hold. If it asks what has shipped since the backup, first report that from the warehouse's books."""
+        if any("ship_parcel" in item.operations for item in client.list_attention_items(order.order_id)):
+            recorded = {parcel.tracking for parcel in order.parcels if parcel.shipped_at}
+            for box in self.warehouse.boxes():
+                if box.order_id == order.order_id and box.tracking not in recorded:
+                    lines = {line: box.units[sku] for line, sku in enumerate(ORDERED, 1) if box.units[sku]}
+                    client.execute(ShipParcel(order.order_id, lines=lines, tracking=box.tracking))
+                    return
+        client.execute(ReleaseOrder(order.order_id, name=order.hold_details[0].name))
 
     def finish(self, client: Client, numbers: range) -> list[Order]:
         """Work through the holds until the orders wait only for their delivery."""
@@ -99,7 +113,7 @@ class Shop:
                     self.cancel(client, [order.order_id])
                 elif order.hold_details:
                     with suppress(CommandRefused):  # a worker has changed the order meanwhile
-                        client.execute(ReleaseOrder(order.order_id, name=order.hold_details[0].name))
+                        self.resolve_hold(client, order)
             return not waiting
 
         self.wait(work)
