@@ -26,6 +26,7 @@ class Box:
     order_id: str
     units: Counter[str]
     tracking: str
+    is_listed: bool = True  # whether the warehouse reports its contents
 
 
 @dataclass(frozen=True)
@@ -57,7 +58,7 @@ class CallbackWarehouse:
             boxes += [Box(_order_id(pick), Counter(json.loads(row["units"])), row["tracking"]) for row in rows]
             if pick["shipped_at"] and not rows:
                 units = Counter({line["sku"]: line["quantity"] for line in json.loads(pick["units"])})
-                boxes.append(Box(_order_id(pick), units, pick["tracking"]))
+                boxes.append(Box(_order_id(pick), units, pick["tracking"], is_listed=False))
         return boxes
 
     def open_picks(self) -> list[str]:

@@ -28,6 +28,7 @@ ORDERED = Counter(TEA=2, CUP=1)
 LINES = [{"sku": sku, "quantity": quantity, "amount": quantity * PRICES[sku]} for sku, quantity in ORDERED.items()]
 BUSY = {"split_share": 0.7, "corrected_share": 0.4, "late_rejection_share": 0.2, "on_hold_share": 0.2}
 SETTINGS = {"ORDERWRIGHT_LEASE_S": "3", "ORDERWRIGHT_BACKOFF_S": "0.1", "ORDERWRIGHT_BACKOFF_CAP_S": "1", **TOKEN}
+OPEN = {"planned", "labelled", "picking"}
 UNFINISHED = "SELECT order_id FROM step_runs WHERE step <> 'deliver'"
 DEAD = "SELECT order_id, step, last_error FROM step_runs WHERE state = 'dead'"
 
@@ -88,15 +89,15 @@ class Shop:
                 client.execute(CancelOrder(order_id))
 
     def resolve_hold(self, client: Client, order: Order) -> None:
-        """Release a hold. If it asks what has shipped since the backup, first report that from the warehouse's books."""
-        if any("ship_parcel" in item.operations for item in client.list_attention_items(order.order_id)):
+        """Release a hold. After the restore, first report a shipment whose contents the warehouse does not list."""
+        hold = order.hold_details[0]
+        unshipped = [parcel.number for parcel in order.parcels if parcel.status in OPEN]
+        if hold.reason == "RECOVERY" and unshipped:
             recorded = {parcel.tracking for parcel in order.parcels if parcel.shipped_at}
             for box in self.warehouse.boxes():
-                if box.order_id == order.order_id and box.tracking not in recorded:
-                    lines = {line: box.units[sku] for line, sku in enumerate(ORDERED, 1) if box.units[sku]}
-                    client.execute(ShipParcel(order.order_id, lines=lines, tracking=box.tracking))
-                    return
-        client.execute(ReleaseOrder(order.order_id, name=order.hold_details[0].name))
+                if box.order_id == order.order_id and not box.is_listed and box.tracking not in recorded:
+                    client.execute(ShipParcel(order.order_id, parcel=unshipped[0], tracking=box.tracking))
+        client.execute(ReleaseOrder(order.order_id, name=hold.name))
 
     def finish(self, client: Client, numbers: range) -> list[Order]:
         """Work through the holds until the orders wait only for their delivery."""
@@ -106,7 +107,7 @@ class Shop:
             assert execute(self.dsn, DEAD) == []
             busy = {order_id for (order_id,) in execute(self.dsn, UNFINISHED)}
             for order in map(client.get_order, sorted(waiting)):
-                is_open = any(parcel.status in {"planned", "labelled", "picking"} for parcel in order.parcels)
+                is_open = any(parcel.status in OPEN for parcel in order.parcels)
                 if not (is_open or order.holds or order.order_id in busy):
                     waiting.remove(order.order_id)
                 elif order.order_id in self.unwanted:
