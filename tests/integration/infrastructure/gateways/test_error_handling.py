@@ -155,7 +155,7 @@ CUP = {"line": 1, "sku": "CUP", "quantity": 1}
         {"result": "short", "missing": CUP},
         {"result": "short", "missing": [{**CUP, "quantity": 0}]},
         {"result": "short", "missing": [{**CUP, "line": "1"}]},
-        {"result": "short", "missing": [{"sku": "CUP", "quantity": 1}]},
+        {"result": "short", "missing": [{"line": 1, "quantity": 1}]},
     ],
 )
 def test_invalid_pick_response_is_an_unknown_outcome(payload: dict[str, object]) -> None:
