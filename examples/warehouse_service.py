@@ -146,10 +146,10 @@ def change_pick(action: str, reference: str, body: str) -> tuple[int, object]:
 def report_stock(sku: str, body: str) -> tuple[int, object]:
     """Send `CountStock(warehouse=..., sku=..., quantity=..., at=..., packed_included=True)` through the HTTP API.
 
-    A box that left before `at` is not deducted again, even if Orderwright learns of it only after the count. Without
-    `confirm`, Orderwright refuses a large change, and a difference that an open pick could explain.
+    A box that left before `at` is not deducted again, even if Orderwright learns of it only after the count. Orderwright
+    refuses an unusually large change unless the body has `confirm`.
     """
-    count = json.loads(body) | {"at": now(), "packed_included": True, "confirm": True}
+    count = json.loads(body) | {"at": now(), "packed_included": True}
     return post(f"{API_URL}/stock/{quote(sku, safe='')}/count", count, token=API_TOKEN)
 
 
