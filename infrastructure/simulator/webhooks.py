@@ -34,4 +34,4 @@ def _send(url: str, token: str, key: str) -> None:
         request = Request(url, body, {"Orderwright-Signature": f"t={at},v1={signature}"})  # noqa: S310 - the user's URL
         urlopen(request, timeout=5).close()  # noqa: S310
     except (OSError, ValueError, HTTPException) as error:
-        log.warning("webhook failed", key=key, reason=str(error))
+        log.warning("webhook failed", subject=key, reason=str(error))
