@@ -44,15 +44,18 @@ def test_a_service_may_report_no_boxes(fields: dict[str, Any]) -> None:
     assert read("stood_down", STOOD_DOWN, reference="r", **fields) == PickStoodDown(reference="r")
 
 
+def test_a_repeated_or_empty_box_does_not_hide_the_other_boxes() -> None:
+    boxes = read("picking", boxes=[BOX, BOX, {"id": "2", "units": []}]).boxes
+    assert boxes == (*PARSED, *PARSED, ShippedBox(id="2", units=()))
+
+
 @pytest.mark.parametrize(
     ("boxes", "cause"),
     [
         (2, "list_type at picking.boxes"),
-        ([BOX, BOX], "duplicate_box_id at picking.boxes"),
         ([BOX, {"units": UNITS}], "missing at picking.boxes.1.id"),
         ([BOX | {"id": 1}], "string_type at picking.boxes.0.id"),
         ([BOX | {"id": ""}], "string_too_short at picking.boxes.0.id"),
-        ([BOX | {"units": []}], "too_short at picking.boxes.0.units"),
         ([BOX | {"units": [{"sku": "CUP", "quantity": 0}]}], "greater_than at picking.boxes.0.units.0.quantity"),
         ([BOX | {"tracking": "T\0"}], "string_pattern_mismatch at picking.boxes.0.tracking"),
         ([BOX | {"at": "2027-01-04T10:00:00"}], "timezone_aware at picking.boxes.0.at"),
