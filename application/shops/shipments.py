@@ -1,10 +1,11 @@
 """Match the parcels that have left with the shop's shipments, and find those that are still to be reported."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from copy import copy
 from dataclasses import replace
 from datetime import datetime
+from itertools import takewhile
 
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
@@ -21,7 +22,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.shop_connection import AWAITS_DEPARTURE, ENDED, ParcelReported, ShopShipment
 from orderwright.domain.process.edits.rules import as_edited
 from orderwright.domain.process.shops.changes import can_still_ship, departure_questions
-from orderwright.domain.values import Units, add_units, common_units
+from orderwright.domain.values import add_units, common_units
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""
@@ -117,7 +118,7 @@ def next_report(draft: Draft, order: OrderSnapshot, *, is_waiting_briefly: bool)
         remaining = Counter({line.id: line.quantity for line in order.lines})
         for shipment in order.shipments:
             remaining.subtract(shipment.units)
-        units = _units_to_report(draft, parcel.units)
+        units = _units_to_report(draft, [number])
         is_unknown = not units and not loose_components(draft.view.placed.bundles, parcel.units)
         if is_unknown or units - remaining:  # the parcel has none of the shop's lines, or too many units
             draft.conflict(_MISMATCH.format(number), once_per=f"parcel-differs:{number}")
@@ -162,7 +163,7 @@ def unreported_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     last_read = draft.initial.process.shop.last_read
     if order.status != "open" and (last_read is None or last_read.status == "completed"):
         return Counter()  # assume that the shop knew of every parcel
-    return _units_to_report(draft, [units for parcel in unreported_parcels(draft).values() for units in parcel.units])
+    return _units_to_report(draft, unreported_parcels(draft))
 
 
 def unreported_parcels(draft: Draft) -> dict[int, Fulfillment]:
@@ -195,10 +196,13 @@ def _latest_reports(view: OrderView) -> dict[int, ParcelReported]:
     return {report.parcel: report for report in view.process.shop.reports}
 
 
-def _units_to_report(draft: Draft, units: Sequence[Units]) -> Counter[str]:
-    """Return unreported units by the shop's line. A bundle in several boxes counts in the one that completes it."""
+def _units_to_report(draft: Draft, numbers: Collection[int]) -> Counter[str]:
+    """Return the parcels' units by the shop's line. A bundle in several boxes counts in the one that completes it."""
     view = draft.view
-    reported = [item for number in _latest_reports(view) for item in view.fulfillments[number].units]
+    # A parcel that gets its first tracking number is considered again, and must give the same result as before.
+    earlier = takewhile(lambda number: number not in numbers, _latest_reports(view))
+    reported = [item for number in earlier for item in view.fulfillments[number].units]
+    units = [item for number in numbers for item in view.fulfillments[number].units]
     return draft.totals((*loose_components(view.placed.bundles, reported), *units))
 
 
@@ -252,7 +256,7 @@ def _match_parcels(draft: Draft, order: OrderSnapshot) -> None:
         for number, parcel in unreported_parcels(draft).items():
             used = {report.shipment for report in draft.view.process.shop.reports}
             unmatched = [shipment for shipment in order.shipments if shipment.id not in used]
-            units = _units_to_report(draft, parcel.units)
+            units = _units_to_report(draft, [number])
             for shipment in unmatched:
                 has_same_units = not shipment.units or Counter(shipment.units) == units
                 if _is_same(shipment, number, _tracking(parcel), units) and (has_same_units or not is_exact):

@@ -77,3 +77,18 @@ def test_the_shop_can_remove_a_unit_of_the_rest(shop, service):
     assert service.requested() == {"CUP": 1}
     ship(shop, service, {"CUP": 1})
     assert (shop.fake.reports(order), shop.problems()) == ([("T1", {"CUP": 1}), ("T2", {"CUP": 1})], [])
+
+
+@pytest.mark.parametrize("is_complete", [False, True])
+def test_a_part_of_a_bundle_counts_once_if_it_gets_its_first_number_later(shop, service, is_complete):
+    shop.fake.add_product("SET", price=2000, stock=10)
+    shop.memory.define("SET", CUP=2)
+    order = shop.order({"SET": 1})
+    service.send({"CUP": 1}, tracking="", carrier="")
+    ship(shop, service, *[{"CUP": 1}] * is_complete)
+    shop.execute(ShipParcel, order, parcel=2, tracking="LATE", carrier="DHL", correct=True)
+    shop.settle()
+    if not is_complete:
+        assert (shop.fake.reports(order), shop.fake.state(order)) == ([], "open")
+        ship(shop, service, {"CUP": 1})
+    assert (shop.fake.reports(order), shop.problems()) == ([("T2", {"SET": 1})], [])
