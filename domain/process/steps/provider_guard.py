@@ -29,6 +29,7 @@ from orderwright.domain.process.core.providers import (
     describe_service,
 )
 from orderwright.domain.process.providers import waiting
+from orderwright.domain.process.shipping.picking import end_last_poll
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.process.steps.manual_resolution import is_authorization
 
@@ -207,11 +208,11 @@ def _instead_of_request(view: OrderView, key: JobKey, result: StepResult, former
         return StepResult(changes=changes, failed="" if changes else f"ask {former}, and record the shipment")
     if key.step is Step.STAND_DOWN or is_open(view, key):
         return StepResult(changes=result.changes, failed=_ask_former_provider(former))
+    if key.step is Step.SHIP:  # staff have recorded the boxes that left
+        return StepResult(changes=end_last_poll(view, key, context))
     if key.step is Step.HAND_OVER:  # the parcel gets a new label
         return StepResult(changes=on_fulfillment(view, key.part, RecordLabelVoided(at=now)))
     response: outside.Answer = outside.Refused(code=outside.PROVIDER_CHANGED)
-    if key.step is Step.SHIP:  # the last poll; staff have recorded the boxes that left
-        response = outside.PickStatus(status="picking", at=now)
     if key.step is Step.DELIVER:  # staff have recorded the parcels that left
         response = outside.ParcelStatus(status="in_transit", at=now)
     conclude = DEFINITIONS[key.step].conclude
