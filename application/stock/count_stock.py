@@ -200,11 +200,10 @@ class CountHistory:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
         A count that includes the packed parcels still misses one that has left without a report. That causes no doubt
-        for a warehouse service that gives departure times, because its report then corrects a dated count.
+        once a warehouse service has given a departure time for the SKU, because its report then corrects a dated count.
         """
-        is_corrected_by_reports = (
-            count.is_dated() and count.packed_included and not self._context.stock[count.stream()].lacks_departure_time
-        )
+        stock = self._context.stock[count.stream()]
+        is_corrected_by_reports = count.is_dated() and count.packed_included and stock.has_departure_time
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):

@@ -54,7 +54,7 @@ class _UndoRecord(NamedTuple):
     entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
     position: Fraction | int = 0  # the backorder's sort key, with which it returns to its position in the queue
     claim: Claim = PLAIN_CLAIM
-    lacks_departure_time: bool = False  # kept only for the events that change an allocation
+    has_departure_time: bool = False  # kept only for the events that change an allocation
 
 
 class Ledger:
@@ -75,7 +75,7 @@ class Ledger:
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
         self._counted_at = start.counted_at
         self._is_tracked = start.is_tracked
-        self._lacks_departure_time = start.lacks_departure_time
+        self._has_departure_time = start.has_departure_time
         self._claims = dict(start.claims)
         self.demand = Counter[tuple[tuple[str, ...], Recipe]]()
         for order_id in start.backorders:
@@ -98,7 +98,7 @@ class Ledger:
             backorders=self._backorders,
             incoming=self._incoming,
             counted_at=self._counted_at,
-            lacks_departure_time=self._lacks_departure_time,
+            has_departure_time=self._has_departure_time,
             claims=self._claims,
             is_tracked=self._is_tracked,
         )
@@ -126,7 +126,7 @@ class Ledger:
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
-                self._lacks_departure_time = event.at is None
+                self._has_departure_time = event.at is not None
             case _:
                 self._apply_booking(event)
         self.version += 1
@@ -140,7 +140,7 @@ class Ledger:
                 record = _UndoRecord(event, *totals, self._backorders.get(order_id), position, self._claim_of(order_id))
             case StockAllocated() | AllocationReleased() | StockShipped():
                 entry = self._allocations.get(event.fulfillment_id)
-                record = _UndoRecord(event, *totals, entry, lacks_departure_time=self._lacks_departure_time)
+                record = _UndoRecord(event, *totals, entry, has_departure_time=self._has_departure_time)
             case _:
                 record = _UndoRecord(event, *totals)
         self._proposed.append(record)
@@ -160,7 +160,7 @@ class Ledger:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
             case StockAllocated() | AllocationReleased() | StockShipped():
-                self._lacks_departure_time = change.lacks_departure_time
+                self._has_departure_time = change.has_departure_time
                 if change.entry is None:
                     self._allocations.pop(change.event.fulfillment_id, None)
                 else:

@@ -49,8 +49,8 @@ class Stock(Struct, frozen=True, kw_only=True):
     """The deliveries with outstanding units, by delivery ID."""
     counted_at: datetime | None = None
     """The time of the latest stock count."""
-    lacks_departure_time: bool = False
-    """Whether the latest shipment was reported without the time at which it left."""
+    has_departure_time: bool = False
+    """Whether the latest shipment was reported with the time at which it left."""
     claims: Mapping[str, Claim] = field(default_factory=dict)
     """The terms of the backorders, by order ID."""
     is_tracked: bool = True

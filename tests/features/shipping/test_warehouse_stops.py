@@ -237,6 +237,7 @@ def test_a_warehouse_that_does_not_cancel_holds_the_order_until_it_continues(sho
     shop.report("on_hold", reason="unpaid_invoice")
     assert (list(shop.items()), len(shop.events(PickRefused))) == (["hold-2"], 1)
     assert "unpaid invoice" in shop.items()["hold-2"].problem
+    assert "Resolve the cause there" in shop.items()["hold-2"].action
     shop.report("shipped", tracking="T-1")
     assert (shop.order.captured, shop.stock(), len(shop.streets())) == (3000, (97, 0), 1)
     assert "has shipped it since" in shop.items()["hold-2"].problem
@@ -278,7 +279,7 @@ def test_boxes_and_counts_give_the_same_stock_in_any_order_of_arrival(shop, arri
             boxes.append(box(name, {"a": 2, "b": 1}[name], times[name]))
             shop.report(boxes=tuple(boxes))
         else:
-            shop.count({"x": 98, "y": 93}[name], times[name])
+            shop.count({"x": 98, "y": 93}[name], times[name], confirm=not boxes)
     assert (shop.stock(), shop.items()) == ((92, 0), {})
     assert {parcel.tracking: parcel.shipped_at for parcel in shop.order.parcels} == {
         "T-a": times["a"],
@@ -286,11 +287,22 @@ def test_boxes_and_counts_give_the_same_stock_in_any_order_of_arrival(shop, arri
     }
 
 
-def test_a_loss_needs_confirmation_if_the_service_gives_no_departure_times(shop):
+@pytest.mark.parametrize("boxes", [(), (box("a", 1, None),)])
+def test_a_loss_needs_confirmation_until_the_service_has_given_a_departure_time(shop, boxes):
     shop.submit()
-    shop.report(boxes=(box("a", 1, None),))
+    shop.report(boxes=boxes)
     with pytest.raises(ConfirmationRequired):
         shop.count(97, *shop.minutes_later(10))
+
+
+def test_a_count_that_the_first_box_explains_needs_no_confirmation_once_the_box_is_reported(shop):
+    shop.submit()
+    left_at, counted_at = shop.minutes_later(10, 20)
+    with pytest.raises(ConfirmationRequired):
+        shop.count(98, counted_at)
+    shop.report(boxes=(box("a", 2, left_at),))
+    shop.count(98, counted_at)
+    assert shop.stock() == (98, 1)
 
 
 def test_a_count_below_the_open_picks_applies_once_their_boxes_are_reported(shop):

@@ -155,7 +155,7 @@ def test_example_warehouse_counts_its_stock_before_orderwright_learns_of_a_box(
             worker.stop()
         staff(f"{url}/scans/{reference}")
         await_that(lambda: is_listening(port))
-        staff(f"{url}/counts/TEA", warehouse="MAIN", quantity=97)
+        staff(f"{url}/counts/TEA", warehouse="MAIN", quantity=97, confirm=True)
         with program.running("worker", "--gateway-url", simulator.url, **settings):
             await_that(lambda: order(program)["outcome"] == "delivered")
     (tmp_path / "count.csv").write_text("warehouse,sku,on_hand\nMAIN,TEA,97\nMAIN,CUP,0\n", encoding="utf-8")
