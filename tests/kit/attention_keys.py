@@ -25,6 +25,7 @@ FAMILIES = {
     "kept_charges_items": ["kept-charges"],
     "found_parcel_items": ["found-N", "found-original"],
     "unexpected_box_items": ["box-N-N"],
+    "incomplete_bundle_items": ["bundle-N"],
     "voided_label_items": ["voided-label-N"],
     "label_file_items": ["label-file-N-N"],
     "change_items": ["shop-N"],

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from orderwright.domain.bundles import loose_components
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.process.accounts.balance import kept_debts
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
@@ -90,6 +91,25 @@ def unexpected_box_items(view: OrderView) -> Iterator[Item]:
                     replace(report, needs_tracking=bool(box.tracking), then_dismiss=True),
                     dismiss_action(view, key),
                 ),
+            )
+
+
+def incomplete_bundle_items(view: OrderView) -> Iterator[Item]:
+    """Yield the parts of bundles that were reported only after the rest of their pick had been cancelled."""
+    for number, parcel in view.fulfillments.items():
+        if not (parcel.boxes and parcel.stood_down and parcel.withdrawn_at) or view.has_unshipped_goods():
+            continue
+        late = [units for box in parcel.boxes if box.at >= parcel.withdrawn_at for units in box.units]
+        shipped = [units for other in view.fulfillments.values() if other.handed_over for units in other.units]
+        if loose := common_units(loose_components(view.placed.bundles, shipped), late):
+            key = f"bundle-{number}"
+            yield Item(
+                kind=Kind.PARCEL_CHECK,
+                key=key,
+                tag=f"incomplete bundle of parcel {number}",
+                problem=Text("A part of a bundle left before the cancellation took effect: ", format_units(loose)),
+                action="The customer pays for it without getting the rest. Offer a return or a refund, then dismiss this item.",
+                actions=(dismiss_action(view, key),),
             )
 
 

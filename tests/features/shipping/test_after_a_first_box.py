@@ -232,6 +232,16 @@ def test_half_a_bundle_is_cancelled_only_with_the_whole_order_and_a_confirmation
     assert refusal.value.field == "confirm"
     shop.do(c.CancelOrder("o1", confirm=True))
     assert (kept_money(shop), shop.view("o1").has_unshipped_goods()) == (3000 + SHIPPING, False)
+    assert shop.items() == []
+
+
+def test_half_a_bundle_that_leaves_during_a_cancellation_needs_attention(shop, service):
+    shop.order()
+    service.send({"pot": 1})
+    shop.do(c.CancelOrder("o1"))
+    assert (kept_money(shop), len(shop.items())) == (3000 + SHIPPING, 1)
+    shop.do(c.DismissItem("o1", item="bundle-1", note="the customer keeps the pot"))
+    assert shop.items() == []
 
 
 def test_cancelling_one_of_two_bundles_keeps_the_rest_of_the_one_that_has_begun_to_leave(shop, service):
