@@ -112,11 +112,11 @@ class WarehouseReport(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ShipParcel(WarehouseReport):
-    """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel. If a
-    warehouse service has the parcel, the shipped units move instead, and the service keeps the rest.
+    """Report a parcel as shipped. For a partial shipment, pass `lines`, which divides it into two parcels.
 
-    Such a part does not count again when the service reports its box. If it has the same `lines` as an earlier part,
-    it needs its own `tracking`, or it counts as a repetition.
+    The other units move to the new parcel. If a warehouse service has the parcel, the shipped units move instead, and
+    the service keeps the rest. They do not count again when the service reports their box. A part that has the same
+    `lines` as an earlier one then needs its own `tracking`, or it counts as a repetition.
 
     Report what was shipped, even if the parcel was cancelled or units were removed from it. Units that the order
     still has to ship then do not ship again. A second report with other data is refused, unless it adds such units
