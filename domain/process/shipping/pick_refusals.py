@@ -14,6 +14,9 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.boxes import WAREHOUSE
 from orderwright.domain.process.stock.parcel_contents import withdraw_parcel
 
+REST_UNKNOWN = "rest_unknown"
+"""Replaces the service's code if it ended a pick without saying what became of the rest."""
+
 
 def record_refusal(view: OrderView, number: int, code: str, context: Context) -> Changes:
     """Send a refused parcel to another warehouse, or else hold the order. No warehouse can ship to a wrong address."""
