@@ -27,6 +27,7 @@ class StepChecker:
         self.orders: dict[str, StepModel] = defaultdict(StepModel)
         self._rows: list[Row] = []
         self._received: dict[str, StepOrder] = {}
+        self._started: set[str] = set()
         self._called: set[tuple[str, str]] = set()
         self._running: list[tuple[str, Worker, int, int]] = []
 
@@ -45,6 +46,8 @@ class StepChecker:
             self._rows.append(row | {"type": name, "schema": schema, "data": json.loads(data)})
             if (event := Event(**self._rows[-1])).category != "stock":
                 self._check_result(event)
+                if event.type == "CustomStepStarted":
+                    self._started.add(event.data["key"])
                 self.orders[event.order_id].apply(event)
                 changed[event.order_id] = None
         with_jobs = {row.key.order_id for row in self._world.database.store._work.rows()}
@@ -89,8 +92,9 @@ class StepChecker:
     def _call_problems(self, name: str, action: str, order: StepOrder, key: str, *, has_lease: bool) -> Iterator[str]:
         run = self.orders[order.order_id].run(name, order.parcel or 0)
         if run.started is None or run.started["key"] != key:
-            # A worker that pauses after its last check of the lease can repeat an undo late, as the manual says.
-            if has_lease or action != "undo" or (action, key) not in self._called:
+            # A worker that pauses after its last check of the lease can call late, as the manual says.
+            is_late = key in self._started if action == "run" else (action, key) in self._called
+            if has_lease or not is_late:
                 yield "does not have the key of a recorded start"
         elif (action == "undo") != (run.state in ("undoing", "cancelled")):
             yield f"is called while the step is {run.state}"
