@@ -187,8 +187,9 @@ def _compare_parcels(evidence: Evidence) -> Findings:
 
 
 def _compare_emails(evidence: Evidence) -> Findings:
+    # A key can also name a restore, or end with the checksum of a box's tracking number.
     messages = {
-        (re.sub(r":notify:restore-\d+:", ":notify:", row["key"]), row["message_id"])
+        (re.sub(r":notify:(?:restore-\d+:)?(\d+:\d+)(?::[0-9a-f]{8})?$", r":notify:\1", row["key"]), row["message_id"])
         for row in evidence.ledger_rows("mails")
     }
     sent = {key for key, _ in messages}
