@@ -19,7 +19,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment, on_process
 from orderwright.domain.process.payments.awaited_payment import invoice_question_key
-from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.payments.money_owed import money_owed, total_owed
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Money
@@ -82,7 +82,7 @@ class SettleMoneyOwed(OrderCommand):
         item: The key from the order's needs-attention items or from the webhook `payment.owed`, such as `outside-2500`.
         note: How it was paid (required), stored in the order's history.
         amount: What the shop has paid, in minor units. Defaults to all that is owed. The rest stays owed.
-        keep_rest: The shop keeps the rest for good, for example as a fee. This needs an `amount`, which can be 0.
+        keep_rest: The shop keeps the rest for good, for example as a fee. `amount` must leave a rest, and can be 0.
     """
 
     operation = "settle"
@@ -106,6 +106,11 @@ class SettleMoneyOwed(OrderCommand):
         paid, rest = self._divide(item)
         if rest.amount:
             self._require_divisible(item, view, context)
+        elif self.keep_rest:
+            raise CommandRefused(
+                Text("repaying ", paid, " leaves no rest to keep; enter only the amount that the shop has repaid"),
+                field="keep_rest",
+            )
         note = context.encrypt(view, self.note)
         if isinstance(item.debt, int):  # the number of a failed refund
             settle = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
@@ -118,18 +123,18 @@ class SettleMoneyOwed(OrderCommand):
         events = []
         if paid.amount:
             events.append(replace(settled, notify=is_repaid, is_partial=rest.amount > 0))
-        if rest.amount and self.keep_rest:
+        if self.keep_rest:
             events.append(replace(settled, amount=rest, note="" if events else note, is_kept=True))
         return on_process(view, *events)
 
     def effect(self, change: Transition) -> Effect:
         paid, rest = self._divide(self._owed(change.before))
-        if self.keep_rest and rest.amount:
+        if self.keep_rest:
             return Effect(settled=paid if paid.amount else None, kept=rest)
         return Effect(settled=paid)
 
     def notice(self, after: OrderView) -> str:
-        owed = sum(item.amount.amount for item in money_owed(after) if item.amount)
+        owed = total_owed(after)
         return Text(after.money(owed), " stays owed") if owed and self.amount is not None else ""
 
     def doubts(self, change: Transition, _context: CommandContext) -> list[str]:

@@ -63,6 +63,11 @@ def money_owed(view: OrderView) -> list[Item]:
     return items
 
 
+def total_owed(view: OrderView) -> int:
+    """Return the sum of the items of `money_owed`."""
+    return sum(item.amount.amount for item in money_owed(view) if item.amount)
+
+
 def is_left_to_connector(view: OrderView) -> bool:
     """Return whether the connector is paying the open debt through the shop, or has yet to decide whether it will."""
     repayments = payer.repayments(view)

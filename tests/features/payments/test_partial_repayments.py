@@ -69,9 +69,12 @@ def test_kept_money_is_neither_owed_nor_repaid(shop, steps):
     assert sum(repaid for (repaid,) in sales(shop.store, "repaid")) == 3333
 
 
-def test_an_amount_that_is_all_that_is_owed_is_an_ordinary_repayment(shop):
+def test_an_amount_that_is_all_that_is_owed_is_an_ordinary_repayment_and_leaves_no_rest_to_keep(shop):
     shop.do(c.CancelOrder("o1"))
-    result = settle(shop, amount=TOTAL, keep_rest=True)
+    with pytest.raises(CommandRefused) as refusal:
+        settle(shop, amount=TOTAL, keep_rest=True)
+    assert (refusal.value.field, returned_and_owed(shop)) == ("keep_rest", (0, TOTAL))
+    result = settle(shop, amount=TOTAL)
     assert (result.events, result.effect.kept, result.notice) == (("MoneyOwedSettled",), None, "")
     assert returned_and_owed(shop) == (TOTAL, 0)
 
@@ -202,7 +205,7 @@ def test_every_record_shows_what_was_paid_and_the_last_webhook_what_is_owed(shop
             assert item.key not in used_keys
             used_keys.add(item.key)
             amount = rng.choice([item.amount.amount, rng.randint(1, item.amount.amount)])
-            settle(shop, item.key, amount=amount, keep_rest=rng.random() < 0.4)
+            settle(shop, item.key, amount=amount, keep_rest=rng.random() < 0.4 and amount < item.amount.amount)
             paid.append(amount)
 
     actions = [
