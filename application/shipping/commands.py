@@ -191,13 +191,16 @@ class ShipParcel(WarehouseReport):
 
     def effect(self, change: Transition) -> Effect:
         number = self._shipped_number(change)
+        units = with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units()))
         if not change.find(fulfillments.HandedOver) and not change.find(fulfillments.SentAnyway):
-            return Effect(parcel=number)
+            return Effect(
+                parcel=number, units=units if self.lines or change.find(fulfillments.ContentsConfirmed) else ()
+            )
         accepted = owed_surplus(change.after).get(number, ()) if change.find(fulfillments.SentAnyway) else ()
         return replace(
             money_effects.of_shipment(change, accepted),
             parcel=number,
-            units=with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units())),
+            units=units,
             unbilled=number in unbilled_surplus(change.after),
         )
 
@@ -336,6 +339,17 @@ class ReportShortPick(WarehouseReport):
     def effect(self, change: Transition) -> Effect:
         view = change.before
         return Effect(parcel=self._number(view), units=with_skus(view, by_line(as_units(view, self.lines))))
+
+    def notice(self, after: OrderView) -> str:
+        short = [number for number, parcel in after.fulfillments.items() if parcel.missing]
+        number = self.parcel or max(short, default=0)
+        if number not in short:
+            return ""
+        parcel = after.fulfillments[number]
+        if parcel.units:
+            return f"parcel {number} continues without the missing units"
+        discard = "; discard its printed documents" if is_on_paper(parcel) else ""
+        return f"parcel {number} is cancelled because it is empty, and the order waits for other stock{discard}"
 
     def doubts(self, change: Transition, context: CommandContext) -> list[str]:
         [report] = change.find(fulfillments.ShortPicked, self._stream(change.before))

@@ -15,8 +15,9 @@ def correction_steps(view: OrderView, number: int) -> list[str]:
     if parcel.has_left():
         return []
     if printouts.reason_to_pull(view, number):
-        contents = format_units(parcel.packed or parcel.units or parcel.last_units, view.placed.lines)
-        return [Text("Put back ", contents, "."), *printouts.discard_steps(parcel)]
+        contents = parcel.packed or parcel.units or subtract_units(parcel.last_units, parcel.last_lost)
+        put_back = [Text("Put back ", format_units(contents, view.placed.lines), ".")] if contents else []
+        return [*put_back, *printouts.discard_steps(parcel)]
 
     surplus, lacking = _wrong_units(view, number)
     steps: list[str] = []
