@@ -298,6 +298,7 @@ class ChangeAddress(OrderCommand):
 
     operation = "address"
     records = (orders.ShippingAddressChanged,)
+    _keeps_hold = False
 
     address: Address = field(repr=False)
     note: str = ""
@@ -321,6 +322,7 @@ class ChangeAddress(OrderCommand):
             at=context.now,
             note=context.encrypt(view, self.note),
             handed_over=view.handed_over(),
+            keep_hold=self._keeps_hold,
         )
         changes = on_order(view, change)
         index_recipient(person, self.address, context)
@@ -329,6 +331,13 @@ class ChangeAddress(OrderCommand):
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         person = _key_store(context).decrypt_person(earlier.after.placed.person)  # None after an erasure
         return person is None or person.ship_to == self.address
+
+
+@dataclass(frozen=True, kw_only=True, repr=False)
+class ChangeAddressKeepingHold(ChangeAddress):
+    """`ChangeAddress` for a correction that does not resolve the order's hold for an incorrect address."""
+
+    _keeps_hold = True
 
 
 def with_address(view: OrderView, address: Address, context: CommandContext) -> Sealed | None:

@@ -301,6 +301,7 @@ class ChangeShippingAddress(OrderCommand, frozen=True, kw_only=True):
     at: datetime
     note: Note = ""
     handed_over: frozenset[str] = frozenset()
+    keep_hold: bool = False
 
     def decide(self, order: Order) -> Events:
         if order.closed or not open_units(order, self.handed_over):
@@ -308,6 +309,8 @@ class ChangeShippingAddress(OrderCommand, frozen=True, kw_only=True):
         changed = events.ShippingAddressChanged(
             person=self.person, country=self.country, by=self.by, at=self.at, note=self.note
         )
+        if self.keep_hold:
+            return [changed]
         return [changed, *_release_unnamed(order, events.HoldReason.INCORRECT_ADDRESS, self.by, self.at)]
 
 

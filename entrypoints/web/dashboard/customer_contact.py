@@ -1,11 +1,16 @@
 """The forms that correct an order's email address and phone number, and send an email again."""
 
+from collections.abc import Mapping
+from functools import partial
+
 from orderwright.application.orders.change_contact import ChangeContact
 from orderwright.application.orders.emails import ResendEmail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.events import ContactChanged
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note
+from orderwright.entrypoints.web.dashboard.outdated_forms import count_events, refuse_outdated
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
@@ -39,7 +44,18 @@ def resend(context: RequestContext, number: int, order_id: str) -> ViewResult:
     return run_command(context, ResendEmail(order_id, number=number), done)
 
 
+def _current_contact(context: RequestContext, order_id: str) -> dict[str, object]:
+    person = context.order(order_id, revealed=True).person
+    if not isinstance(person, Mapping):
+        return {}
+    return {"Email address": person.get("email"), "Phone number": person.get("phone")}
+
+
 ROUTES = (
-    *action_routes("/contact/<key:order_id>", "contact", contact, contact_form),
+    *refuse_outdated(
+        action_routes("/contact/<key:order_id>", "contact", contact, contact_form),
+        version=partial(count_events, ContactChanged),
+        values=_current_contact,
+    ),
     Route("/resend/<int:number>/<key:order_id>", "resend", Role.OPERATE, resend, "POST"),
 )

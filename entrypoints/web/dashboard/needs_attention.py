@@ -8,7 +8,8 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Item, Kind
-from orderwright.domain.text import values_of
+from orderwright.domain.process.payments.money_owed import total_owed
+from orderwright.domain.text import Text, values_of
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_amount, required_reason
 from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
@@ -53,9 +54,7 @@ def today(context: RequestContext) -> Page:
 def item_form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the form that dismisses or settles an item."""
     if (item := _item(context, order_id)) is None:
-        raise CommandRefused(
-            f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
-        )
+        raise CommandRefused(_why_item_is_gone(context, order_id))
     names = product_names(context, [item.problem, item.action], order_id)
     view = context.order_view(order_id)
     data = {
@@ -79,7 +78,7 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
 
 
 def settle(context: RequestContext, order_id: str) -> ViewResult:
-    """Record what the shop paid the customer outside the gateway, or that nothing is left to pay."""
+    """Record what the shop paid the customer outside the gateway, or that the shop keeps what it owes."""
     form = context.request.form
     how = required_reason(context.request)
     keep_rest = "keep_rest" in form
@@ -87,7 +86,17 @@ def settle(context: RequestContext, order_id: str) -> ViewResult:
     if "amount_major" in form:  # an empty field must not record the whole amount
         amount = parse_amount(form["amount_major"], context.currency(order_id), "amount", allow_zero=keep_rest)
     command = SettleMoneyOwed(order_id, item=form.get("item", ""), note=how, amount=amount, keep_rest=keep_rest)
-    return confirm_on_order(context, command, "Recorded as settled.", is_final=True)
+    return confirm_on_order(context, command, "Recorded.", is_final=True)
+
+
+def _why_item_is_gone(context: RequestContext, order_id: str) -> str:
+    """Name any open amount, because a debt gets a new key when it changes."""
+    view = context.order_view(order_id)
+    subject = f"the selected problem with order {order_id}"
+    result = ", so nothing was changed" if context.request.method == "POST" else ""
+    if owed := total_owed(view):
+        return Text(f"{subject} has changed or ended{result}. The customer is still owed ", view.money(owed))
+    return f"{subject} no longer needs attention{result}"
 
 
 def _item(context: RequestContext, order_id: str) -> Item | None:
@@ -100,4 +109,5 @@ ROUTES = (
     Route("/today", "today", Role.LOOK, today),
     *action_routes("/dismiss/<key:order_id>", "dismiss", dismiss, item_form),
     *action_routes("/settle/<key:order_id>", "settle", settle, item_form),
+    *action_routes("/keep-rest/<key:order_id>", "keep_rest", settle, item_form),
 )

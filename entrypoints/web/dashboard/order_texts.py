@@ -1,13 +1,17 @@
 """The form that changes the personalization of an order's lines, its note and its gift message."""
 
+from functools import partial
+
 from orderwright.application.orders.change_texts import ChangeTexts
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.events import TextsChanged
 from orderwright.domain.process import OrderView
 from orderwright.entrypoints.web.dashboard.confirmation import run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note
+from orderwright.entrypoints.web.dashboard.outdated_forms import count_events, refuse_outdated
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 
@@ -50,4 +54,18 @@ def _unshipped_lines(view: OrderView) -> dict[int, str]:
     return {item.line: lines[item.line].name or decode_id(item.sku) for item in units}
 
 
-ROUTES = action_routes("/texts/<key:order_id>", "texts", change_texts, texts_form)
+def _current_texts(context: RequestContext, order_id: str) -> dict[str, str]:
+    placed = context.order_view(order_id).placed
+    person = context.runtime.queries.pick_list.keys().decrypt_person(placed.person)
+    if person is None:
+        return {}
+    context.log_access(f"order {order_id}")
+    lines = {f"Line {number}": text for number, text in placed.line_texts(person).items()}
+    return {**lines, "Note from the customer": person.note, "Gift message": person.gift_message}
+
+
+ROUTES = refuse_outdated(
+    action_routes("/texts/<key:order_id>", "texts", change_texts, texts_form),
+    version=partial(count_events, TextsChanged),
+    values=_current_texts,
+)

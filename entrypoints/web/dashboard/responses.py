@@ -57,6 +57,7 @@ class ResponseBuilder:
     zone: tzinfo
     user: CurrentUser | None = None
     form_action: str = ""
+    order_id: str = ""
     sends_email: bool = True
     has_manual_labels: bool = False
 
@@ -91,6 +92,8 @@ class ResponseBuilder:
             "flash": flash.removeprefix(WARNING_PREFIX),
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
             "form_action": self.form_action,
+            "requested_order": self.order_id,
+            "answers_form": self.request.method == "POST" and page.status < 500,  # a reload repeats a failed request
             "sends_email": self.sends_email,
             "has_manual_labels": self.has_manual_labels,
             "args": self.request.args,

@@ -43,6 +43,8 @@ class RequestContext:
     user: CurrentUser
     runtime: Runtime
     caches: Caches
+    precondition: Callable[[], None] = lambda: None
+    """Raises if the submitted form is outdated. `outdated_forms` sets it."""
 
     @property
     def sends_email(self) -> bool:

@@ -246,7 +246,7 @@ def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, u
     user.fill("1", "of 2")
     user.click_button("Review")
     user.click_button("Confirm")
-    user.wait_for_text("Parcel 1 of order P-2 continues without the missing units.")
+    user.wait_for_text("Parcel 1 continues without the missing units.")
     await_that(shop.is_idle)
     query = "SELECT units_shipped, units_backordered FROM order_summary_v1 WHERE order_id = %s"
     assert [shop.rows(query, order_id) for order_id in ("P-1", "P-2")] == [[(2, 0)], [(0, 1)]]

@@ -170,6 +170,8 @@ for (const type of ["click", "focusin", "keydown"]) {
     }
   });
 }
+// The browser cannot go back to the response to a POST, so this history entry becomes the page that had the form.
+if ("answersForm" in document.body.dataset && document.referrer.startsWith(`${location.origin}/`)) history.replaceState(null, "", document.referrer);
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);

@@ -297,7 +297,7 @@ def test_staff_record_a_partial_repayment_and_keep_the_rest_in_the_dashboard_and
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     assert "4.99" in CliRunner().invoke(app, "attention settle o1 outside-2499 --amount 0.09 --reason PayPal").stderr
     assert CliRunner().invoke(app, "attention settle o1 outside-2499-1 --amount 0.09 --reason PayPal").exit_code == 0
-    staff.browser.submit("/settle/o1?item=outside-2499-2", "/settle/", amount_major="0", keep_rest="on", note="fee")
+    staff.browser.submit("/settle/o1?item=outside-2499-2", "/keep-rest/", note="fee")
     page = text(staff.html())
     assert "Repaid to the customer €20.09 Net paid €4.90 Of which kept instead of repaid €4.90" in page
     assert "recorded that the shop keeps €4.90" in text(staff.browser.get("/order/o1").text)

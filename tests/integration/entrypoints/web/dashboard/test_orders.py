@@ -260,6 +260,8 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
+    write_off = admin.review("/order/o1", "/collect/", resolution="written_off", note="a loss")
+    assert "Written off <dd>from €0.00 to €44.99" in write_off.text
     assert "Recorded as paid elsewhere. You confirmed: Mark as paid elsewhere and settle €44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )

@@ -178,7 +178,7 @@ def test_staff_settle_an_order_that_the_shop_has_handled_without_stating_a_repay
 
     review = admin.review("/order/o1", "/settle/o1", note=f"{change} in the shop")
     assert "repayment" not in review.text
-    assert "Recorded as settled." in admin.follow(admin.confirm(review))
+    assert "Recorded." in admin.follow(admin.confirm(review))
 
     history = list(shop.store.read_orders(["o1"]))
     assert [row.event.notify for row in history if isinstance(row.event, MoneyOwedSettled)] == [False]
