@@ -12,6 +12,7 @@ from orderwright.domain.text import Text, are, plural
 from orderwright.entrypoints.web.dashboard import stock, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
+from orderwright.entrypoints.web.dashboard.outdated_forms import refuse_outdated
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
@@ -108,6 +109,11 @@ def _line(context: RequestContext, warehouse: str, sku: str, delivery: str) -> D
     return next(iter(rows), None)
 
 
+def _current_line(context: RequestContext) -> dict[str, object]:
+    line = line_form("change_incoming", context).data["line"]
+    return {"Total units": line.quantity, "Expected on": line.expected_on}
+
+
 def _delivery(context: RequestContext) -> str:
     return context.request.form.get("delivery", "").strip()
 
@@ -120,7 +126,11 @@ def _date(context: RequestContext) -> date | None:
 ROUTES = (
     Route("/stock/incoming", "incoming", Role.LOOK, index),
     *action_routes("/stock/expect", "expect", expect, stock.change_form, Role.WAREHOUSE),
-    *action_routes("/stock/change-incoming", "change_incoming", expect, line_form, Role.WAREHOUSE),
+    *refuse_outdated(
+        action_routes("/stock/change-incoming", "change_incoming", expect, line_form, Role.WAREHOUSE),
+        version=_current_line,
+        values=_current_line,
+    ),
     *action_routes("/stock/cancel-incoming", "cancel_incoming", cancel, line_form, Role.WAREHOUSE),
     *action_routes("/stock/transfer", "transfer", transfer, stock.change_form, Role.WAREHOUSE),
 )

@@ -13,7 +13,7 @@ from orderwright.domain.process.shops.changes import (
     open_conflicts,
 )
 from orderwright.domain.stored_text import stored_text
-from orderwright.entrypoints.web.dashboard.confirmation import run_command
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
@@ -56,7 +56,10 @@ def goods_left_form(name: str, context: RequestContext, order_id: str) -> Page:
 def goods_left(context: RequestContext, order_id: str) -> ViewResult:
     """Record the order's goods as shipped."""
     done = Redirect("The goods are recorded as shipped.", "order", {"order_id": order_id})
-    return run_command(context, ConfirmGoodsLeft(order_id), done)
+    command = ConfirmGoodsLeft(order_id)
+    return confirm_command(
+        context, command, done, subject=f"Order {order_id}", action="Record {units} as shipped", is_final=True
+    )
 
 
 def older_order_form(name: str, context: RequestContext, shop: str, shop_order_id: str) -> Page:
