@@ -193,9 +193,8 @@ class ShipParcel(WarehouseReport):
         number = self._shipped_number(change)
         units = with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units()))
         if not change.find(fulfillments.HandedOver) and not change.find(fulfillments.SentAnyway):
-            return Effect(
-                parcel=number, units=units if self.lines or change.find(fulfillments.ContentsConfirmed) else ()
-            )
+            is_confirmed = bool(self.lines) or bool(change.find(fulfillments.ContentsConfirmed))
+            return Effect(parcel=number, units=units if is_confirmed else ())
         accepted = owed_surplus(change.after).get(number, ()) if change.find(fulfillments.SentAnyway) else ()
         return replace(
             money_effects.of_shipment(change, accepted),
