@@ -5,6 +5,7 @@ matched an ID or a tracking number appears in a URL.
 """
 
 from contextlib import suppress
+from dataclasses import replace
 
 from orderwright.application.orders.order_list import MAX_TEXT_LENGTH
 from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
@@ -82,6 +83,10 @@ def _other_match(context: RequestContext, text: str) -> Redirect | None:
         if lists or len(matches.order_ids) > 1 or not matches.is_complete:
             return Redirect("", "orders", {"number": matches.term})
         return Redirect("", "order", {"order_id": decode_id(matches.order_ids[0])})
+    if lists and "@" not in text and context.has_role(Role.OPERATE):
+        customers = _by_name(context, text)
+        if "customer" in customers.values:  # the page links to the other lists
+            return replace(customers, values={**customers.values, "also": text})
     return lists[0] if lists else None
 
 

@@ -138,6 +138,22 @@ def test_a_name_finds_its_orders_and_appears_in_no_url_log_or_table(shop, databa
     assert accesses(shop) == before
 
 
+def test_a_surname_that_is_also_a_sku_finds_the_customer_and_offers_the_sku(shop, database, client, sign_in):
+    shop.receive("ROSE")
+    client.submit(order("o1", "Test Rose"))
+    catch_up(database)
+    operator = sign_in("operate")
+    assert found(operator, "Rose") == ["o1"]
+    assert "/stock?sku=ROSE" in operator.page(operator.post("/search", {"search": "Rose"}).location).links
+    assert sign_in("look").post("/search", {"search": "Rose"}).location == "/stock?sku=ROSE"
+
+
+def test_the_address_form_accepts_a_country_in_lowercase(database, client, sign_in):
+    client.submit(order("o1", "Test One"))
+    operator = sign_in("operate", show_personal_data=True)
+    operator.follow(operator.submit("/address/o1", "/address/", street="Weg 2", country="de"))
+
+
 def test_a_search_for_a_common_name_lists_the_newest_customers_and_says_so(database, client, sign_in, monkeypatch):
     monkeypatch.setattr("orderwright.entrypoints.web.dashboard.search.MAX_PSEUDONYMS", 2)
     for number in range(3):
@@ -145,8 +161,8 @@ def test_a_search_for_a_common_name_lists_the_newest_customers_and_says_so(datab
     catch_up(database)
     operator = sign_in("operate", show_personal_data=True)
     assert "Only the newest 2" in operator.follow(operator.post("/search", {"search": "test"}))
-    assert found(operator, "cup") == ["o0", "o1", "o2"]  # the SKU
-    assert found(operator, '"cup"') == ["o1", "o2"]
+    assert found(operator, "cup") == found(operator, '"cup"') == ["o1", "o2"]
+    assert "/orders?sku=CUP" in operator.page(operator.post("/search", {"search": "cup"}).location).links
 
 
 def test_the_name_of_a_new_address_is_found_unless_the_change_was_refused(shop, database, client, sign_in):
