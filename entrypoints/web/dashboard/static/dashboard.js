@@ -4,6 +4,7 @@
 const REFRESH_INTERVAL_MS = 5000;
 const BATCH_INTERVAL_MS = 1000; // gives the operator time to read the progress and press Stop
 const SUGGEST_DELAY_MS = 120;
+const DOWNLOAD_POLL_MS = 500;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const parseHtml = async (response) => new DOMParser().parseFromString(await response.text(), "text/html");
@@ -63,6 +64,14 @@ async function runBulkOperation(form) {
   } catch { /* the page still shows the progress */ }
   resume.disabled = false;
   stop.disabled = true;
+}
+
+// A download moves parcels to another tab of the pick list. Browsers have no event for it, so the server sets a cookie.
+async function reloadAfterDownload() {
+  const lastDownload = () => document.cookie.match(/orderwright_download=(\w+)/)?.[1];
+  const before = lastDownload();
+  while (lastDownload() === before) await sleep(DOWNLOAD_POLL_MS);
+  location.reload();
 }
 
 // Update the pick list's "select all" checkbox and the count of selected parcels.
@@ -175,6 +184,7 @@ if ("answersForm" in document.body.dataset && document.referrer.startsWith(`${lo
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);
+document.querySelector("[data-downloads]")?.addEventListener("click", reloadAfterDownload, { once: true });
 document.querySelectorAll("[data-suggest]").forEach(suggestProducts);
 for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
 for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);
