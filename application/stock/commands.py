@@ -117,7 +117,7 @@ class ReceiveStock(stock_command.StockQuantityCommand):
             return ""
         return (
             f"was booked with {earlier.quantity} units before under this delivery ID, not {self.quantity}. Nothing was "
-            "changed; if more units have arrived, book only those, with a new part ID or delivery ID"
+            "changed; if more units have arrived, book only those, with a new part: their delivery note number"
         )
 
 

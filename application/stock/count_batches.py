@@ -2,11 +2,10 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import timedelta
 from functools import partial
 
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.repetitions import with_repetition_doubt
+from orderwright.application.commands.repetitions import is_callers_key, with_repetition_doubt
 from orderwright.application.commands.result import CommandResult, Effect, refuse_doubts
 from orderwright.application.commands.stock_changes import needs_orders
 from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockContext
@@ -14,11 +13,8 @@ from orderwright.application.commands.stock_handler import StockHandler
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_stock import CountHistory, CountStock
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.stock import StockCounted
 from orderwright.domain.stock.counts import is_large_loss
 from orderwright.domain.text import Text
-
-REPEAT_WINDOW = timedelta(hours=24)
 
 
 @dataclass(slots=True)
@@ -55,23 +51,6 @@ class CountRun:
                 sku.command = replace(sku.command, at=sku.command.at or started)
                 self.skus.append(sku)
             on_progress(len(self.skus), len(counts))
-
-    def skip_recent_repeats(self) -> None:
-        """Treat a count that equals its SKU's last one in `REPEAT_WINDOW` as a repeat.
-
-        A file that is submitted again without its time would otherwise add the units that have shipped since.
-        """
-        store = self.handler.store
-        changed = {sku.command.stream(): sku for sku in self.skus if sku.difference}
-        since = dict.fromkeys(changed, self.handler.now() - REPEAT_WINDOW)
-        rows = store.read(store.stock.versions_before(since)) if since else ()
-        latest = {row.stream: row.event for row in rows if isinstance(row.event, StockCounted)}
-        for stream, earlier in latest.items():
-            sku = changed[stream]
-            if sku.command.quantity == earlier.quantity:
-                sku.is_repeat = True
-                sku.difference = 0
-                sku.refusal = None
 
     def doubt(self) -> str:
         """Return why the counts as a whole need confirmation. A failed export often lists every SKU with 0."""
@@ -131,8 +110,9 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, con
         sku.recorded = assessment.comparison.recorded
         sku.difference = assessment.comparison.difference
         plan = assessment.plan
-        if not (handler.key or count.at):  # the time that `review` adds would hide a repetition from the handler
-            plan = with_repetition_doubt(count, plan, context)
+        # The time that `review` adds would hide a repetition from the handler.
+        if not (is_callers_key(handler.key) or count.is_dated()):
+            plan = with_repetition_doubt(replace(count, confirm=False), plan, context)
         sku.doubt = plan.doubt
         if not count.confirm:
             refuse_doubts([plan.doubt], Effect())

@@ -43,7 +43,7 @@ def index(context: RequestContext) -> Page:
     next_page = None
     if len(rows) == stock.PAGE_SIZE:
         next_page = filters | {f"after_{name}": getattr(rows[-1], name) for name in _KEY}
-    data = {"filters": filters, "this_page": filters | cursor, "next_page": next_page}
+    data = {"filters": filters, "this_page": filters | cursor, "next_page": next_page, "rest_parts": stock.rest_parts}
     return Page(
         "incoming.html", {**data, **stock.named_rows(context, rows, skus), "overdue": queries.overdue_deliveries()}
     )

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from urllib.parse import parse_qsl, urlencode
 
 from werkzeug.datastructures import ImmutableMultiDict
 
@@ -72,13 +73,15 @@ def change_form(name: str, context: RequestContext) -> Page:
     """Show a form that changes stock. A row's link may name a warehouse that is no longer configured."""
     linked = context.request.form.get("warehouse") or context.query_param("warehouse")
     configured = configured_warehouses(context)
+    outstanding = _outstanding_rows(context) if context.query_param("all") else []
     data = {
         "warehouses": list(dict.fromkeys(filter(None, [*configured, linked]))),
         "destinations": configured,
         "zone": context.runtime.settings.zone,
         "limit": stock_lines.LIMIT,
         "max_bytes": stock_lines.MAX_BYTES,
-        "outstanding_lines": _outstanding_lines(context) if context.query_param("all") else "",
+        "outstanding_lines": _as_lines(outstanding) if context.query_param("all") else "",
+        "rests": context.query_param("rests") or rest_parts(outstanding),
     }
     return Page(f"forms/{name}.html", data)
 
@@ -88,7 +91,12 @@ def receive(context: RequestContext) -> ViewResult:
     form = context.request.form
     delivery = form.get("delivery", "").strip()
     part = form.get("part", "").strip()
-    create = partial(ReceiveStock, delivery=delivery, part=part)
+    rests = dict(parse_qsl(form.get("rests", "")))  # see `rest_parts`
+
+    def create(warehouse: str, sku: str, quantity: int) -> ReceiveStock:
+        rest = rests.get(f"{delivery} {sku} {quantity}", "")
+        return ReceiveStock(warehouse, sku, quantity, delivery=delivery, part=part or rest)
+
     if stock_lines.has_lines(context):
         subject = f"Delivery {delivery}, part {part}" if part else f"Delivery {delivery}"
         action = f"Add {{units}} at {_lines_warehouse(context)}"
@@ -163,28 +171,49 @@ def stock_item(context: RequestContext, *, minimum: int = 1) -> tuple[str, str, 
 def confirm_change(
     context: RequestContext, command: StockCommand, subject: str, success: str, repeat: CommandRefused | None = None
 ) -> ViewResult:
-    """Run a command after a preview that shows the stock on hand, then list the SKU's stock."""
+    """Run a command after a preview that shows the resulting stock on hand, then list the SKU's stock."""
     done, warning = Redirect(success, "stock", {"sku": command.sku}), stock_warning(context, command)
-    return confirm_command(
-        context, command, done, subject=subject, warning=warning, explain=_losing_orders, repeat=repeat
-    )
+
+    def explain(effect: Effect) -> list[tuple[str, str]]:
+        handler = context.runtime.handler().stock_handler(actor=context.user.actor, key="", dry_run=True)
+        [resolved] = handler.resolved([command])
+        _, current = handler.context([resolved])
+        before = current.stock[resolved.stream()].on_hand
+        after = before + sum(change.quantity for change in effect.stock if change.warehouse == command.warehouse)
+        return [(f"On hand at {command.warehouse}", f"{before} → {after}"), *_losing_orders(effect)]
+
+    return confirm_command(context, command, done, subject=subject, warning=warning, explain=explain, repeat=repeat)
 
 
 def stock_warning(context: RequestContext, command: StockCommand) -> str:
-    """State the stock on hand, or warn of a SKU or warehouse that may be mistyped."""
+    """Warn of a SKU or warehouse that may be mistyped."""
     sku = parse_id(command.sku, "sku")
     levels = context.runtime.queries.stock.levels(sku=sku, warehouse=command.warehouse, limit=1)
-    is_known = levels and levels[0].known  # a backorder alone also creates a row
-    new = f"{command.sku} is new at {command.warehouse}: check its spelling."
-    return (f"On hand now: {levels[0].on_hand}." if is_known else new) + _warehouse_warning(context, command)
+    new = "" if levels else f"{command.sku} is new at {command.warehouse}: check its spelling."
+    return new + _warehouse_warning(context, command)
 
 
-def _outstanding_lines(context: RequestContext) -> str:
-    """Return the units that the linked delivery still has to bring to the linked warehouse, as pasted lines."""
-    rows = context.runtime.queries.stock.deliveries(
+def rest_parts(rows: Sequence[DeliveryRow]) -> str:
+    """Return the part IDs for the rest of each partly received row, encoded for the receipt form.
+
+    The first receipt may have used the delivery ID alone, so its rest needs a part ID. Every form for the same rest
+    gets the same one, and therefore books it only once. Any other quantity could repeat an earlier receipt.
+    """
+    partly_received = [row for row in rows if row.outstanding < row.quantity]
+    return urlencode(
+        {f"{row.delivery} {row.sku} {row.outstanding}": f"rest of {row.quantity}" for row in partly_received}
+    )
+
+
+def _outstanding_rows(context: RequestContext) -> Sequence[DeliveryRow]:
+    """Return the units that the linked delivery still has to bring to the linked warehouse."""
+    return context.runtime.queries.stock.deliveries(
         warehouse=validate_id(context.query_param("warehouse") or "", "warehouse"),
         delivery=validate_id(context.query_param("delivery") or "", "delivery"),
     )
+
+
+def _as_lines(rows: Sequence[DeliveryRow]) -> str:
     text = io.StringIO()
     writer = csv.writer(text, delimiter="\t", lineterminator="\n")
     writer.writerow(("SKU", "Quantity"))

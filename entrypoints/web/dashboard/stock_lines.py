@@ -6,6 +6,7 @@ count can take several, so an interrupted one lists what was recorded.
 """
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
@@ -216,18 +217,20 @@ class StockLines:
             else:
                 new.append(command)
         plans = type(new[0]).plan(new, stock) if new else ()
+        changes = Counter[tuple[str, str]]()  # several variations can change the stock of one parent
+        for change in effect.stock:
+            changes[change.warehouse, change.sku] += change.quantity
         for line, command, plan in zip(self._in(State.PENDING), new, plans, strict=True):
-            line.change = line.units if isinstance(command, ReceiveStock) else -line.units
+            line.change = changes[command.warehouse, command.sku]
             line.note = plan.notice or ("" if command.sku == line.sku else f"booked as {command.sku}")
         if receipts := [command for command in new if isinstance(command, ReceiveStock)]:
             self.similar_ids = similar_deliveries(receipts, stock)
         if len(new) < len(commands):
-            self.warnings.append("a SKU is booked once per ID, so further units need a new ID")
+            remedy = "their delivery note number" if isinstance(commands[0], ReceiveStock) else "a new transfer ID"
+            self.warnings.append(f"a SKU is booked once per ID; for further units, enter {remedy}")
         return partial(execute, expect=effect)
 
     def _review_counts(self, run: CountRun, counts: list[CountStock], lines: list[Line]) -> Callable[[], None]:
-        form = self.context.request.form
-
         def record(*, dry_run: bool) -> None:
             try:
                 run.record(lambda *_: None, dry_run=dry_run)
@@ -236,10 +239,6 @@ class StockLines:
                     _update(line, sku)
 
         run.review([replace(count, confirm=True) for count in counts], lambda *_: None)
-        if not form.get("at", "").strip():
-            run.skip_recent_repeats()
-        if any(sku.is_repeat for sku in run.skus):
-            self.warnings.append("if you have counted the booked SKUs again, enter the time of the new count")
         for sku in run.skus:
             if sku.refusal and sku.refusal.field == "packed_included":
                 raise sku.refusal

@@ -40,6 +40,7 @@ FROM unnest(%(skus)b::text[]) AS k(sku)
 CROSS JOIN LATERAL (
     SELECT sum(greatest(available, 0))::bigint AS available FROM stock_levels_v1 WHERE sku = k.sku AND known) AS s
 WHERE s.available IS NOT NULL
+    OR EXISTS (SELECT FROM stock_levels_v1 WHERE sku = k.sku AND backordered > 0 OFFSET 0)
     OR EXISTS (SELECT FROM product_names_v1 WHERE sku = k.sku OFFSET 0)
     OR EXISTS (SELECT FROM product_catalog WHERE sku = k.sku OFFSET 0)
     OR EXISTS (SELECT FROM bundles WHERE sku = k.sku)

@@ -166,7 +166,7 @@ def test_a_transfer_is_in_transit_until_it_is_lost_or_returned(shop, database, s
 
     assert "select the warehouse" in text(transfer(""))
     review = transfer("south")
-    assert "Transfer 5 x cup from north to south On hand now: 50." in text(review)
+    assert "Transfer 5 x cup from north to south On hand at north50 → 45" in text(review)
     staff.follow(staff.confirm(review))
     assert "give a further transfer a new ID" in text(transfer("south"))
     catch_up(database)

@@ -11,6 +11,7 @@ from orderwright.application.shipping.packing import PackParcel
 from orderwright.application.stock.count_batches import CountRun
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process import Policy
+from orderwright.domain.values import OrderLine
 from orderwright.domain.variations import Variation
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit import stock_exports
@@ -162,13 +163,28 @@ def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploa
     assert "Stock counted" in staff.follow(staff.confirm(preview))
     assert "were not booked again" in staff.follow(staff.confirm(preview))
     again = text(review(staff, "count", file, packed_included="yes"))
-    assert "Nothing to book" in again
-    assert "enter the time of the new count" in again
+    assert "This may be a mistake" in again
+    assert again.count("an equal request") == 2
     assert on_hand(shop) == (45, 10)
 
     now = datetime.now(UTC).isoformat()
     staff.follow(staff.confirm(review(staff, "count", file, packed_included="yes", at=now)))
     assert on_hand(shop) == (48, 11)
+
+
+@pytest.mark.parametrize(
+    "change", [c.AdjustStock("north", "pot", 3, reason="found"), c.ReceiveStock("north", "pot", 3, delivery="D9")]
+)
+def test_an_equal_count_after_a_change_is_booked_once(shop, staff, change):
+    staff.follow(staff.confirm(review(staff, "count", "pot 8", packed_included="yes")))
+    shop.handler.execute(change, actor="test")
+    preview = review(staff, "count", "pot 8", packed_included="yes")
+    assert all(part in text(preview) for part in ("11 → 8", "Units written off: 3"))
+    staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (50, 8)
+    shop.receive("pot", 2)
+    staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (50, 10)
 
 
 def test_a_count_without_a_time_asks_about_a_gain_that_a_recent_shipment_could_explain(shop, staff):
@@ -297,18 +313,67 @@ def test_new_skus_are_skipped_with_advice_or_shown_as_new(staff):
     assert 'select "Add unknown SKUs as new products"' in text(review(staff, "receive", "lid 4", delivery="D1"))
     assert "Add unknown" not in text(review(staff, "transfer", "lid 4", delivery="T1", destination="south"))
     preview = review(staff, "receive", "lid 4", delivery="D1", new_skus="on")
-    assert "lid new 4 0 → 4" in text(preview)
+    assert "lid new The SKU lid is unknown. 4 0 → 4" in text(preview)
     assert "New products can take a moment to appear" in staff.follow(staff.confirm(preview))
 
 
-def test_a_whole_transfer_is_received_from_the_incoming_list(shop, database, staff):
-    staff.follow(staff.confirm(review(staff, "transfer", "cup 5\npot 1", delivery="T1", destination="south")))
+def test_a_new_sku_keeps_its_nearest_match(staff):
+    assert "Did you mean pot?" in text(review(staff, "receive", "pto 4", delivery="D1", new_skus="on"))
+
+
+def test_a_backordered_sku_is_known_at_its_first_delivery(shop, database, staff):
+    shop.place_lines("o1", OrderLine(number=1, sku="lid", quantity=2, amount=100))
+    drive(shop, lambda: shop.stock("lid").backordered, shop.worker(), wake_ready_jobs=True)
     catch_up(database)
+    single = review(staff, "receive", sku="lid", quantity="4", delivery="D1")
+    assert (single.status_code, "check its spelling" in text(single)) == (200, False)
+    staff.follow(staff.confirm(review(staff, "receive", "lid 4", delivery="D1")))
+    assert shop.stock("lid").on_hand == 4
+
+
+def review_whole_delivery(staff):
     [link] = {link for link in staff.page("/stock/incoming").links if "all=1" in link}
     form = staff.get(link)
     lines = form.text.partition("<textarea")[2].partition(">\n")[2].partition("</textarea>")[0]
-    staff.follow(staff.confirm(staff.confirm(form, lines=lines)))
-    assert (shop.stock("cup", "south").on_hand, shop.stock("pot", "south").on_hand) == (5, 1)
+    return staff.confirm(staff.confirm(staff.confirm(form, lines=lines), edit="1"), lines=lines)
+
+
+@pytest.mark.parametrize("received", [0, 4, 5])
+@pytest.mark.parametrize("is_transfer", [True, False])
+def test_the_rest_of_a_delivery_is_received_once_from_the_incoming_list(shop, database, staff, is_transfer, received):
+    for sku, units in (("cup", 10), ("pot", 1)):
+        command = c.ExpectStock("south", sku, units, delivery="T1", date=datetime.now(UTC).date())
+        if is_transfer:
+            command = c.TransferStock("north", sku, units, destination="south", delivery="T1")
+        shop.handler.execute(command, actor="test")
+    if received:
+        shop.handler.execute(c.ReceiveStock("south", "cup", received, delivery="T1"), actor="test")
+    catch_up(database)
+    [link] = [link for link in staff.page("/stock/incoming").links if "/receive?" in link and "sku=cup" in link]
+    single = staff.confirm(staff.get(link))
+    assert f"{received} → 10" in text(single)
+    first, second = review_whole_delivery(staff), review_whole_delivery(staff)
+    for preview in (first, first, second, single):
+        staff.follow(staff.confirm(preview))
+        stocks = [shop.stock(sku, "south") for sku in ("cup", "pot")]
+        assert [(stock.on_hand, dict(stock.incoming)) for stock in stocks] == [(10, {}), (1, {})]
+
+
+@pytest.mark.parametrize(
+    ("action", "fields", "level"),
+    [
+        ("receive", {"delivery": "D1"}, 62),
+        ("adjust", {"direction": "remove", "note": "broken"}, 58),
+        ("transfer", {"delivery": "T1", "destination": "south"}, 58),
+    ],
+)
+def test_the_review_of_one_sku_has_the_resulting_level_although_the_read_model_lags(shop, staff, action, fields, level):
+    shop.receive("cup", 10)
+    preview = review(staff, action, sku="cup", quantity="2", **fields)
+    assert f"60 → {level}" in text(preview)
+    staff.follow(staff.confirm(preview))
+    staff.follow(staff.confirm(preview))
+    assert shop.stock().on_hand == level
 
 
 def test_an_upload_with_other_headers_is_read_once_they_are_named(shop, staff):
@@ -342,5 +407,7 @@ def test_a_workbook_is_not_read_beyond_the_limit(staff):
 def test_a_delivery_of_two_variations_is_added_to_their_parent(shop, staff):
     variations = {sku: Variation(parent_sku="cup", name="", options=sku) for sku in ("red", "blue")}
     shop.store.bundles.save_variations("main", variations, ())
-    staff.confirm(review(staff, "receive", "red\t4\nblue\t4", delivery="D1", new_skus="on"))
+    preview = review(staff, "receive", "red\t4\nblue\t4", delivery="D1", new_skus="on")
+    assert text(preview).count("50 → 58") == 2
+    staff.confirm(preview)
     assert on_hand(shop) == (58, 10)
