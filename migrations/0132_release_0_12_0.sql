@@ -33,6 +33,10 @@ COMMENT ON COLUMN restores.waits_because IS 'the sign of a restore or copy, unti
 ALTER TABLE installation ADD COLUMN database_id text;
 COMMENT ON COLUMN installation.database_id IS 'this_database(), from the first use on';
 
+-- A cursor of the stock history contains stock levels, so an edited one must be refused.
+ALTER TABLE installation ADD COLUMN cursor_key uuid NOT NULL DEFAULT gen_random_uuid();
+COMMENT ON COLUMN installation.cursor_key IS 'signs the cursors of the stock history';
+
 -- A confirmed copy must stay away from live services, a process that cannot start must send only one alert, and `doctor`
 -- must list the orders that a restore has lost after the outbox has pruned their rows.
 ALTER TABLE restores ADD COLUMN is_copy boolean NOT NULL DEFAULT false, ADD COLUMN alerted boolean NOT NULL DEFAULT false;

@@ -25,6 +25,7 @@ if TYPE_CHECKING:  # a client imports only the services that it uses
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.shipping.pick_list import PickListQuery
+    from orderwright.application.stock.movement_history import StockHistoryQuery
     from orderwright.application.stock.promises import PromiseQuery
     from orderwright.domain.process import OrderView
     from orderwright.domain.process.core.attention_item import Item
@@ -76,6 +77,7 @@ class Backend:
     labels: Callable[[], LabelDocuments]
     print_batches: Callable[[], PrintBatchBuilder]
     pick_list: Callable[[], PickListQuery]
+    stock_history: Callable[[], StockHistoryQuery]
     attention_items: Callable[[OrderView], Sequence[Item]]
     latest_restore: Callable[[], Restore | None]
     idempotency_keys: Callable[[], IdempotencyKeys]

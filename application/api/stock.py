@@ -10,7 +10,7 @@ import msgspec
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import IncomingStock, Page, Stock, StockLevel
+from orderwright.application.api.models import IncomingStock, Page, Stock, StockLevel, StockMovement
 from orderwright.application.api.operation import Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.stock import bundle_levels, complete_bundles
@@ -24,6 +24,9 @@ from orderwright.domain.bundles import stock_recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
 
 _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
+_HistoryCursor = Annotated[  # it has an entry for each warehouse, so it can be longer than other cursors
+    str, msgspec.Meta(max_length=20_000, description="The `next_cursor` of the previous page.")
+]
 
 
 def get_stock(context: Context, *, sku: Id) -> Stock:
@@ -91,6 +94,26 @@ def list_incoming_stock(
     return paginator.page(rows, lambda row: (row.warehouse, encode_id(row.sku), row.delivery), _incoming)
 
 
+def list_stock_history(
+    context: Context,
+    *,
+    sku: Id,
+    warehouse: Id | None = None,
+    personal_data: bool = False,
+    limit: Limit = 50,
+    cursor: _HistoryCursor | None = None,
+) -> Page[StockMovement]:
+    """List a SKU's movements and counts, newest first. Set `personal_data` to include the reasons that people typed."""
+    if warehouse:
+        check_warehouse(warehouse)
+    page = context.backend.stock_history().page(
+        stored_id(sku, "sku"), warehouse=warehouse, limit=limit, cursor=cursor, personal_data=personal_data
+    )
+    if personal_data:
+        context.backend.log_data_access(context.actor, [f"stock history of {sku}"])
+    return page
+
+
 def _incoming(rows: Sequence[DeliveryRow]) -> list[IncomingStock]:
     return [replace(IncomingStock(**asdict(row)), origin=row.origin or None) for row in rows]
 
@@ -102,6 +125,7 @@ def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:
 OPERATIONS = (
     Operation("GET", "/stock", Scope.READ, list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, get_stock),
+    Operation("GET", "/stock/{sku}/history", Scope.READ, list_stock_history),
     Operation("GET", "/incoming-stock", Scope.READ, list_incoming_stock),
     command_operation(ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
     command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),

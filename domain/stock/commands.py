@@ -23,6 +23,8 @@ from orderwright.domain.stock.events import (
 from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
 from orderwright.domain.text import Text, plural
 
+SHIPPED_BEFORE_COUNT = "shipped before the count"  # the stock history recognizes this reason, so it must never change
+
 
 class StockCommand(Struct, frozen=True, kw_only=True):
     """A request to change the stock of one SKU at one warehouse."""
@@ -155,8 +157,8 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
         shipped = StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated, at=self.left_at)
         if self.left_at and stock.counted_at and self.left_at <= stock.counted_at:
             # With the count's time, the correction is no movement after any count that can still be recorded.
-            reason = "shipped before the count"
-            return [StockAdjusted(quantity=allocated, reason=reason, by="warehouse", at=stock.counted_at), shipped]
+            added = StockAdjusted(quantity=allocated, reason=SHIPPED_BEFORE_COUNT, by="warehouse", at=stock.counted_at)
+            return [added, shipped]
         return [shipped]
 
 

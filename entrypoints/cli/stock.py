@@ -5,8 +5,9 @@ The other `stock` commands share this module's arguments, and its checks of file
 
 from collections.abc import Collection, Sequence
 from dataclasses import asdict
+from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -60,6 +61,7 @@ Warehouse = Annotated[
 ]
 Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
 COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
+HISTORY_COLUMNS = ["recorded_at", "warehouse", "cause", "change", "on_hand", "actor", "order_id", "reference", "reason"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
 
@@ -284,6 +286,41 @@ def show(
     empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
     details = ["in_transit", "received", "shipped"] if show_all else []
     cli.rows(map(asdict, rows), [*COLUMNS, *details], empty=empty)
+
+
+@command(app, "history", example="stock history CUP-BLUE --all -o csv")
+def history(
+    cli: Cli,
+    sku: Annotated[str, typer.Argument(metavar="SKU", help="the product's SKU")],
+    *,
+    warehouse: Annotated[str | None, typer.Option(help="show only the movements in this warehouse")] = None,
+    limit: Annotated[int, typer.Option(min=1, max=1_000_000, help="the number of entries")] = 50,
+    show_all: Annotated[bool, typer.Option("--all", help="show every entry, whatever the limit")] = False,
+    output_format: Annotated[
+        Literal["table", "csv", "json", "jsonl"], typer.Option("--output", "-o", help="output format")
+    ] = "table",
+    as_json: Annotated[bool, typer.Option("--json", help="same as --output json")] = False,
+) -> None:
+    """Show why a SKU's stock on hand changed, newest first, with the level after each entry.
+
+    The output includes the reasons that people typed, which can contain personal data.
+    """
+    from orderwright.application.stock.movement_history import EXPORT_COLUMNS, export_row
+
+    encoded_sku = parse_id(sku, "SKU")
+    warehouse = checked_warehouse(warehouse) if warehouse else None
+    if as_json:
+        output_format = "json"
+    with cli.runtime() as runtime:
+        movements = runtime.queries.stock_history.all(encoded_sku, warehouse=warehouse, personal_data=True)
+        shown = islice(movements, None if show_all else limit)
+        if output_format == "table":
+            cli.rows(map(asdict, shown), HISTORY_COLUMNS, empty="no movements are recorded under this SKU")
+        else:
+            rows = (export_row(encoded_sku, movement, cli.settings.zone) for movement in shown)
+            cli.export(rows, EXPORT_COLUMNS, output_format)
+        if next(movements, None):
+            cli.echo("older entries exist; --all shows them")
 
 
 def single_row(warehouse: str | None, sku: str | None, quantity: int | None) -> StockRow:

@@ -89,6 +89,11 @@ class PostgresStock:
         with self._connection() as connection:
             return [warehouse for (warehouse,) in connection.execute(_SQL["warehouses"], prepare=False)]
 
+    def cursor_key(self) -> bytes:
+        with self._connection() as connection:
+            [(key,)] = connection.execute(_SQL["cursor_key"], prepare=False)
+        return bytes(key)
+
     def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a sorted page of the streams that have a snapshot."""
         arguments = {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}

@@ -16,6 +16,7 @@ from orderwright.application.api.models import Page as Page
 from orderwright.application.api.models import Parcel as Parcel
 from orderwright.application.api.models import Stock as Stock
 from orderwright.application.api.models import StockLevel as StockLevel
+from orderwright.application.api.models import StockMovement as StockMovement
 from orderwright.application.bundles.models import Bundle as Bundle
 from orderwright.application.bundles.models import BundleChange as BundleChange
 from orderwright.application.bundles.models import BundleComponent as BundleComponent

@@ -30,6 +30,7 @@ from orderwright.entrypoints.web.dashboard import (
     shipping,
     shop_orders,
     stock,
+    stock_history,
 )
 
 
@@ -64,6 +65,7 @@ ROUTES = (
     *pipeline_overview.ROUTES,
     *products.ROUTES,
     *stock.ROUTES,
+    *stock_history.ROUTES,
     *incoming_stock.ROUTES,
     *reports.ROUTES,
     *outgoing_webhooks.ROUTES,

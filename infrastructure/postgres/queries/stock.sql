@@ -104,6 +104,9 @@ WITH RECURSIVE found(prefix) AS ( -- one index lookup per warehouse; ',' follows
     FROM found f WHERE f.prefix IS NOT NULL)
 SELECT substr(prefix, 7) FROM found WHERE prefix > 'stock-'
 
+-- name: cursor_key
+SELECT uuid_send(cursor_key) FROM installation
+
 -- name: recorded_events
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::text, e.recorded_at
 FROM events e

@@ -55,6 +55,9 @@ class MemoryStock:
     def recorded_events(self, stream: str, *, after: int, limit: int) -> Sequence[RecordedEvent]:
         return self._read({stream: after})[:limit]
 
+    def cursor_key(self) -> bytes:
+        return b"memory"
+
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         used = {(stream, command_id) for stream, command_id in commands if self._is_done(command_id)}
         rows = self._read({stream: 0 for stream, _ in used})

@@ -512,3 +512,19 @@ def test_an_edit_is_previewed_applied_once_and_then_a_conflict(client, shop, dat
     assert [(line.sku, line.cancelled) for line in after.lines] == [("cup", 1), ("pot", 1), ("lid/1:2", 0), ("vase", 0)]
     events = [envelope.to_dict() for envelope in client.events(order_id="1")]
     assert ("tok_second" in str(events), "lid%2F" in str([e for e in events if "Edit" in e["type"]])) == (False, False)
+
+
+def test_the_stock_history_is_paged_and_has_typed_reasons_only_on_request(client):
+    client.execute(commands.ReceiveStock("north", "cup/1", 30, delivery="truck-1"))
+    client.execute(commands.AdjustStock("north", "cup/1", -2, reason="dropped"))
+    first = client.list_stock_history("cup/1", limit=1)
+    second = client.list_stock_history("cup/1", cursor=first.next_cursor)
+    assert [(item.on_hand, item.reference, item.reason) for item in first.items + second.items] == [
+        (28, None, None),
+        (30, "truck-1", None),
+    ]
+    assert second.next_cursor is None
+    assert client.list_stock_history("cup/1", personal_data=True).items[0].reason == "dropped"
+    assert client.list_stock_history("cup/1", warehouse="south").items == ()
+    with pytest.raises(CommandRefused):
+        client.list_stock_history("cup/1", cursor="AAAA" + first.next_cursor)

@@ -183,7 +183,7 @@ def test_the_routes_that_warehouse_staff_can_use():
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
         *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
-        *("today", "search_help", "products", "open_in_shop"),
+        *("today", "search_help", "products", "open_in_shop", "sku", "stock_history_export"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
     actions += ("expect", "change_incoming", "cancel_incoming", "receive_return", "tracking_file", "move_parcel")
