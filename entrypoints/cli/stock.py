@@ -289,7 +289,7 @@ def show(
 
 
 @command(app, "history", example="stock history CUP-BLUE --all -o csv")
-def history(
+def history(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     sku: Annotated[str, typer.Argument(metavar="SKU", help="the product's SKU")],
     *,
@@ -299,7 +299,7 @@ def history(
     output_format: Annotated[
         Literal["table", "csv", "json", "jsonl"], typer.Option("--output", "-o", help="output format")
     ] = "table",
-    as_json: Annotated[bool, typer.Option("--json", help="same as --output json")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="shorthand for --output json")] = False,
 ) -> None:
     """Show why a SKU's stock on hand changed, newest first, with the level after each entry.
 
@@ -309,6 +309,7 @@ def history(
 
     encoded_sku = parse_id(sku, "SKU")
     warehouse = checked_warehouse(warehouse) if warehouse else None
+    cli.has_result = True
     if as_json:
         output_format = "json"
     with cli.runtime() as runtime:

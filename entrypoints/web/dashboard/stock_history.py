@@ -67,5 +67,5 @@ def _filters(context: RequestContext) -> tuple[str, str | None]:
 
 ROUTES = (
     Route("/stock/sku", "sku", Role.LOOK, show),
-    Route("/stock/sku/export", "stock_history_export", Role.LOOK, export),
+    Route("/stock/history.csv", "stock_history_export", Role.LOOK, export),
 )

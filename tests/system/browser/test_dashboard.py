@@ -56,6 +56,7 @@ def every_page(shop: DashboardServer) -> list[str]:
     paths = [route.path for route in pages if not route.path.endswith(".csv")]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
+    paths += [f"/stock/sku?sku={LONG_ID}", "/stock/sku?sku=TEA"]
     return [*paths, f"/order/{LONG_ID}?reveal=1", f"/order/{LONG_ID}?as_of=0s", "/there-is-no-such-page"]
 
 

@@ -370,6 +370,7 @@ def test_orders_are_found_held_and_cancelled_and_stock_is_changed(shop):
     Path("in.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,10\n", encoding="utf-8")
     assert "CUP-BLUE" in shop.run(*STOCK.shell_blocks_under("Receive and adjust stock"))
     assert shop.client.get_stock("CUP-BLUE").available == 100 - 3 + 100 - 2
+    assert "broken in the aisle" in shop.run(*STOCK.shell_blocks_under("Find out why a level changed"))
 
 
 def test_an_order_is_corrected_and_refunded(shop):

@@ -52,7 +52,7 @@ TESTED = {
     ),
     "docs/how-to/returns.md": (4, "system/docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
-    "docs/how-to/stock.md": (4, "system/docs/test_back_office.py"),
+    "docs/how-to/stock.md": (5, "system/docs/test_back_office.py"),
     "docs/how-to/submit-orders.md": (
         3,
         "system/applications/test_fastapi.py",

@@ -164,11 +164,12 @@ def test_a_delivery_with_a_misspelled_warehouse_books_nothing(stock):
     assert levels(stock) == {"A": 50, "B": 50, "C": 50}
 
 
-def test_the_history_explains_the_level_in_every_format(stock):
+def test_the_history_explains_the_level_in_every_format(stock, database):
     stock("adjust MAIN A -2 --reason =dropped")
     rows = json.loads(stock("history A --json"))
     assert [(row["change"], row["on_hand"], row["reason"]) for row in rows] == [(-2, 48, "=dropped"), (50, 50, None)]
-    assert ",'=dropped," in stock("history A -o csv")
+    exported = CliRunner().invoke(app, ["stock", "history", "A", "-o", "csv"], env={"DATABASE_URL": database})
+    assert ",'=dropped," in exported.stdout
     assert "first" not in stock("history A --limit 1")
     assert "first" in stock("history A --limit 1 --all")
     assert json.loads(stock("history A --warehouse LEEDS --json")) == []

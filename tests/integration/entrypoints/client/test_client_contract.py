@@ -515,8 +515,8 @@ def test_an_edit_is_previewed_applied_once_and_then_a_conflict(client, shop, dat
 
 
 def test_the_stock_history_is_paged_and_has_typed_reasons_only_on_request(client):
-    client.execute(commands.ReceiveStock("north", "cup/1", 30, delivery="truck-1"))
-    client.execute(commands.AdjustStock("north", "cup/1", -2, reason="dropped"))
+    client.execute(commands.ReceiveStock("MAIN", "cup/1", 30, delivery="truck-1"))
+    client.execute(commands.AdjustStock("MAIN", "cup/1", -2, reason="dropped"))
     first = client.list_stock_history("cup/1", limit=1)
     second = client.list_stock_history("cup/1", cursor=first.next_cursor)
     assert [(item.on_hand, item.reference, item.reason) for item in first.items + second.items] == [

@@ -48,7 +48,7 @@ def test_the_stock_list_leads_to_the_explanation_of_a_level(cups, admin, databas
     assert f"Write-off {REASON} bo north -2 25" in text
     assert "Count Counted 27 ada north -3 27" in text
     assert "Receipt truck-1 test north +30 30" in text
-    assert exported(admin, "/stock/sku/export?sku=cup&reveal=1")[0]["reason"] == REASON
+    assert exported(admin, "/stock/history.csv?sku=cup&reveal=1")[0]["reason"] == REASON
     assert accesses(database) == 2
 
 
@@ -57,7 +57,7 @@ def test_only_the_operate_role_sees_typed_reasons(cups, make_dashboard, database
     add_users(database, role)
     browser = Browser(make_dashboard(show_personal_data=True))
     browser.sign_in(role, PASSWORD)
-    for path in ("/stock/sku?sku=cup", "/stock/sku/export?sku=cup"):
+    for path in ("/stock/sku?sku=cup", "/stock/history.csv?sku=cup"):
         assert browser.get(path).status_code == 200
         assert (REASON in browser.get(path).text) == (role is Role.OPERATE)
         assert (REASON in browser.get(path + "&reveal=1").text) == (role is Role.OPERATE)
@@ -71,8 +71,8 @@ def test_the_page_links_to_older_entries_and_refuses_bad_input(cups, admin, monk
         if "cursor" in link and "reveal" not in link
     ]
     assert "+30 30" in words(admin.page(older))
-    assert len(exported(admin, "/stock/sku/export?sku=cup")) == 3
-    for path in (older.replace("cursor=", "cursor=AAAA"), "/stock/sku", "/stock/sku?sku=%00", "/stock/sku/export"):
+    assert len(exported(admin, "/stock/history.csv?sku=cup")) == 3
+    for path in (older.replace("cursor=", "cursor=AAAA"), "/stock/sku", "/stock/sku?sku=%00", "/stock/history.csv"):
         admin.page(path, 409)
     admin.page("/stock/sku?sku=cup&warehouse=%00", 409)
     admin.page("/stock/sku?sku=unknown")
@@ -98,7 +98,7 @@ def test_text_stays_text_in_the_page_and_in_the_export(shop, admin, text):
     parameters = urlencode({"sku": text, "reveal": 1})
     assert "<img src=x" not in admin.get(f"/stock/sku?{parameters}").text
     assert admin.page(f"/stock/sku?{parameters}").text.count(text) == 6  # title, heading, 2 actors, reference, reason
-    write_off, receipt = exported(admin, f"/stock/sku/export?{parameters}")
+    write_off, receipt = exported(admin, f"/stock/history.csv?{parameters}")
     escaped = text if text.startswith("<") else "'" + text.replace(";", ";'")
     assert {write_off["sku"], write_off["reason"], write_off["actor"], receipt["reference"]} == {escaped}
     assert write_off["change"] == "-1"
