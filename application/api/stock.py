@@ -10,7 +10,7 @@ import msgspec
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import IncomingStock, Page, Stock, StockLevel, StockMovement
+from orderwright.application.api.models import IncomingStock, Page, Stock, StockLevel
 from orderwright.application.api.operation import Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.stock import bundle_levels, complete_bundles
@@ -19,6 +19,7 @@ from orderwright.application.projections.query_interface import DeliveryRow, Sto
 from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
+from orderwright.application.stock.models import StockMovement
 from orderwright.application.stock.queries import StockQuery
 from orderwright.domain.bundles import stock_recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
@@ -111,7 +112,7 @@ def list_stock_history(
     )
     if personal_data:
         context.backend.log_data_access(context.actor, [f"stock history of {sku}"])
-    return page
+    return Page(items=page.items, next_cursor=page.next_cursor)
 
 
 def _incoming(rows: Sequence[DeliveryRow]) -> list[IncomingStock]:

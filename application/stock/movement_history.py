@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 from msgspec import msgpack
 
-from orderwright.application.api.models import Page, StockMovement
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import Meta, RecordedEvent, StockStore
+from orderwright.application.stock.models import StockMovement
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -27,6 +27,11 @@ from orderwright.domain.streams import split_fulfillment_id, stock_stream, wareh
 EVENTS_PER_READ = 200
 SIGNATURE_BYTES = 16
 EXPORT_COLUMNS = ("sku", *(field.name for field in fields(StockMovement)))
+
+
+class MovementPage(NamedTuple):
+    items: tuple[StockMovement, ...]
+    next_cursor: str | None
 
 
 class _Start(NamedTuple):
@@ -71,7 +76,7 @@ class StockHistoryQuery:
         limit: int,
         cursor: str | None = None,
         personal_data: bool = False,
-    ) -> Page[StockMovement]:
+    ) -> MovementPage:
         """Return a page of movements. Raises `CommandRefused` unless an equal query returned the cursor."""
         starts = self._decode(cursor, sku, warehouse) if cursor else []
         if cursor:
@@ -94,7 +99,7 @@ class StockHistoryQuery:
             if older := next(readers[newest.start.warehouse], None):
                 heads.append(older)
         next_cursor = self._encode([row.start for row in heads], sku, warehouse) if heads else None
-        return Page(items=tuple(items), next_cursor=next_cursor)
+        return MovementPage(items=tuple(items), next_cursor=next_cursor)
 
     def all(self, sku: str, *, warehouse: str | None = None, personal_data: bool = False) -> Iterator[StockMovement]:
         """Yield every movement, with constant memory."""

@@ -16,7 +16,6 @@ from orderwright.application.api.models import Page as Page
 from orderwright.application.api.models import Parcel as Parcel
 from orderwright.application.api.models import Stock as Stock
 from orderwright.application.api.models import StockLevel as StockLevel
-from orderwright.application.api.models import StockMovement as StockMovement
 from orderwright.application.bundles.models import Bundle as Bundle
 from orderwright.application.bundles.models import BundleChange as BundleChange
 from orderwright.application.bundles.models import BundleComponent as BundleComponent
@@ -30,6 +29,7 @@ from orderwright.application.returns.queries import ReturnEntry as ReturnEntry
 from orderwright.application.returns.queries import ReturnLine as ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch as PrintBatch
 from orderwright.application.shipping.batch_types import SkippedParcel as SkippedParcel
+from orderwright.application.stock.models import StockMovement as StockMovement
 from orderwright.domain.text import TextValue as TextValue
 
 if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
