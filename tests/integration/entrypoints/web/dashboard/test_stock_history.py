@@ -84,7 +84,7 @@ def test_the_page_has_waiting_orders_expected_deliveries_and_components(shop, ad
     drive(shop, lambda: len(shop.stock().backorders) == 2, shop.worker())
     shop.handler.execute(c.ExpectStock("north", "cup", 9, delivery="PO-1", date=shop.store.now().date()), actor="ada")
     page = admin.page("/stock/sku?sku=cup")
-    assert f"/orders/{next(iter(shop.stock().backorders))}" in page.links
+    assert f"/order/{next(iter(shop.stock().backorders))}" in page.links
     assert "/orders?sku=cup&backordered=1" in page.links
     assert "PO-1 north 9" in words(page)
     runtime.bundle_catalog().set({"set": [BundleComponent(sku="cup", quantity=2, price_weight=1)]}, actor="ada")
