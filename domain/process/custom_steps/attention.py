@@ -18,9 +18,14 @@ def stopped_step_items(view: OrderView) -> Iterator[Item]:
             actions = [Action(name, view.order_id, step=task.step.name, parcel=task.parcel, item=key) for name in names]
             yield Item(
                 kind=Kind.CUSTOM_STEP,
-                key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
+                key=item_key(task),
                 tag=f"step {task.label} {run.status.replace('_', ' ')}",
                 problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
                 action=f"Fix the cause and run the step again. You can also complete or skip it{or_cancel}.",
                 actions=tuple(actions),
             )
+
+
+def item_key(task: progress.Task) -> str:
+    """Return the key of the item about a step that was refused or timed out."""
+    return f"step-{task.step.name}-{task.parcel}-{task.run.number}-{task.run.status}"
