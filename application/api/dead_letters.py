@@ -1,35 +1,60 @@
 """API operations that list, retry, discard, restore and resolve dead letters (failed jobs and messages)."""
 
 from dataclasses import replace
+from typing import Annotated
+
+from msgspec import Meta
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import DeadLetter, Page
+from orderwright.application.api.models import DeadLetter, DeadLetterGroup, Page
 from orderwright.application.api.operation import Id, Number, Operation, stored_id
 from orderwright.application.api.scopes import Scope
-from orderwright.application.dead_letters.dead_letter_detail import with_service_message
 from orderwright.application.dead_letters.decisions import Operator, Outcome
+from orderwright.application.dead_letters.search import DeadLetterSearch, needs_error_text
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
+GroupId = Annotated[
+    str, Meta(pattern="^[0-9a-f]{8,12}$", max_length=12, description="The ID of a group of dead letters.")
+]
 
-def list_dead_letters(
+
+def list_dead_letters(  # noqa: PLR0913 - one argument per filter
     context: Context,
     *,
     state: DeadLetterState = DeadLetterState.OPEN,
     order_id: Id | None = None,
+    group: GroupId | None = None,
+    personal_data: bool = False,
     limit: Limit = 50,
     cursor: Cursor | None = None,
 ) -> Page[DeadLetter]:
-    """List dead letters, newest first."""
+    """List dead letters, newest first. Set `personal_data` to include what the service wrote in `error`."""
     terms = [FilterTerm("state", (state.value,))]
     if order_id:
         terms.append(FilterTerm("order", (stored_id(order_id, "order_id"),)))
+    if group:
+        terms.append(FilterTerm("group", (group,)))
+    if not personal_data and any(map(needs_error_text, terms)):
+        raise CommandRefused("is a group of decrypted errors, so set `personal_data`", field="group")
     paginator = Paginator(limit, "dead letters", terms)
     after = paginator.start(cursor, Number) or 0
-    records = context.backend.dead_letters().page(Filter(tuple(terms)), after=after, limit=limit + 1, newest=True)
-    return paginator.page(records, lambda record: record.id, lambda rows: map(_model, rows))
+    search = _search(context, "errors of dead letters", personal_data=personal_data)
+    criteria = search.select(Filter(tuple(terms))).criteria
+    records = context.backend.dead_letters().page(criteria, after=after, limit=limit + 1, newest=True)
+    return paginator.page(records, lambda record: record.id, lambda rows: map(_model, search.decrypt(rows)))
+
+
+def list_dead_letter_groups(
+    context: Context, *, state: DeadLetterState = DeadLetterState.OPEN, personal_data: bool = False, limit: Limit = 50
+) -> Page[DeadLetterGroup]:
+    """List the largest groups of dead letters. Set `personal_data` to group by what the service wrote too."""
+    search = _search(context, "errors of dead letters", personal_data=personal_data)
+    groups = search.groups(Filter((FilterTerm("state", (state.value,)),)), limit=limit)
+    items = tuple(DeadLetterGroup(id=group.group, count=group.letters, error=group.example) for group in groups)
+    return Page(items=items, next_cursor=None)
 
 
 def get_dead_letter(context: Context, *, dead_letter_id: Number, personal_data: bool = False) -> DeadLetter:
@@ -37,8 +62,7 @@ def get_dead_letter(context: Context, *, dead_letter_id: Number, personal_data: 
     record = context.backend.dead_letters().get(dead_letter_id)
     if not personal_data:
         return _model(record)
-    context.backend.log_data_access(context.actor, [f"dead letter {dead_letter_id}"])
-    record = with_service_message(record, context.backend.store, context.backend.keys)
+    [record] = _search(context, f"dead letter {dead_letter_id}", personal_data=True).decrypt([record])
     body = None if record.body is None else record.body.decode(errors="backslashreplace")
     return replace(_model(record), body=body)
 
@@ -84,6 +108,14 @@ def resolve_dead_letter(
     return _result(context, manager.resolve(dead_letter_id, happened, reference.strip(), operator, taken=captured))
 
 
+def _search(context: Context, subject: str, *, personal_data: bool) -> DeadLetterSearch:
+    """Return the caller's search, and log an access to personal data."""
+    backend = context.backend
+    if personal_data:
+        backend.log_data_access(context.actor, [subject])
+    return DeadLetterSearch(backend.dead_letters().dead_letters, backend.store, backend.keys if personal_data else None)
+
+
 def _result(context: Context, outcome: Outcome) -> DeadLetter:
     current = get_dead_letter(context, dead_letter_id=outcome.letter)
     if not outcome.done:
@@ -102,11 +134,13 @@ def _model(record: DeadLetterRecord) -> DeadLetter:
         attempts=record.attempts,
         error=record.reason,
         failed_at=record.died_at,
+        group=record.group,
     )
 
 
 OPERATIONS = (
     Operation("GET", "/dead-letters", Scope.READ, list_dead_letters),
+    Operation("GET", "/dead-letter-groups", Scope.READ, list_dead_letter_groups),
     Operation("GET", "/dead-letters/{dead_letter_id}", Scope.READ, get_dead_letter),
     Operation("POST", "/dead-letters/{dead_letter_id}/retry", Scope.DEAD_LETTERS, retry_dead_letter),
     Operation("POST", "/dead-letters/{dead_letter_id}/discard", Scope.DEAD_LETTERS, discard_dead_letter),

@@ -292,6 +292,18 @@ class DeadLetter(PublicModel):
     failed_at: datetime
     body: str | None = field(default=None, repr=False)
     """The message. None unless the caller asked for personal data."""
+    group: str = ""
+    """The ID of its `DeadLetterGroup`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetterGroup(PublicModel):
+    """Dead letters of one step or queue whose errors differ only in numbers, IDs and quoted text."""
+
+    id: str
+    count: int
+    error: str
+    """The error of the newest dead letter."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -123,8 +123,8 @@ def _number(text: str) -> int:
 
 
 def _group(text: str) -> str:
-    if not re.fullmatch(r"[0-9a-f]{8}", text):
-        raise CommandRefused(f"{text[:40]!a} is not a group ID: use the eight hexadecimal digits from `dlq groups`")
+    if not re.fullmatch(r"[0-9a-f]{8}|[0-9a-f]{12}", text):
+        raise CommandRefused(f"{text[:40]!a} is not a group ID: use the hexadecimal digits from `dlq groups`")
     return text
 
 

@@ -230,8 +230,8 @@ def _apply_action(cli: Cli, action: _Action, options: BulkOptions) -> int:
         ids = options.ids()
         with cli.runtime() as runtime:
             return _report_outcomes(cli, action.apply(runtime.dead_letter_manager(), ids, operator))
-    criteria = build_filter(cli, options.selection, discarded=action.selects_discarded)
     with cli.runtime() as runtime:
+        criteria = build_filter(cli, runtime, options.selection, discarded=action.selects_discarded)
         manager = runtime.dead_letter_manager()
         total = manager.count(criteria)
         if not total:
@@ -265,7 +265,7 @@ def _preview_retry(cli: Cli, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if options.all_matching:
-            criteria = build_filter(cli, options.selection)
+            criteria = build_filter(cli, runtime, options.selection)
             records = iter_dead_letters(manager, criteria, options.limit or MAX_SHOWN, 0, oldest=True)
             ids = [record.id for record in records]
             total = manager.count(criteria)
@@ -317,7 +317,7 @@ def _preview(cli: Cli, action: _Action, options: BulkOptions) -> int:
             records = manager.dead_letters.get(options.ids())
             total = len(records)
         else:
-            criteria = build_filter(cli, options.selection, discarded=action.selects_discarded)
+            criteria = build_filter(cli, runtime, options.selection, discarded=action.selects_discarded)
             total = min(manager.count(criteria), options.limit or 2**62)
             records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
     cli.rows(

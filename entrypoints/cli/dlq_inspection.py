@@ -5,7 +5,7 @@
 """
 
 import base64
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -25,6 +25,7 @@ from orderwright.entrypoints.cli.output import to_json
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
+    from orderwright.entrypoints.bootstrap import Runtime
 
 app = group(
     "dlq",
@@ -58,6 +59,7 @@ LIST_COLUMNS = ["id", "state", "kind", "where", "order_id", "job", "attempts", "
 GROUP_COLUMNS = ["group", "letters", "where", "cause", "first_died_at", "died_at", "example"]
 PAGE_SIZE = 500
 BODY_PREVIEW_BYTES = 2_000
+_NEEDS_KEYS = "reading it requires the master key and a database login that may read the customers' keys"
 
 
 @command(app, "list", data=True)
@@ -71,23 +73,21 @@ def list_dead_letters(
 ) -> None:
     """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""
     with cli.runtime() as runtime:
-        manager, criteria = runtime.dead_letter_manager(), build_filter(cli, terms)
+        manager, criteria = runtime.dead_letter_manager(), build_filter(cli, runtime, terms)
+        search = runtime.queries.dead_letter.search(personal_data=True)
+        matching = iter_dead_letters(manager, criteria, limit, before, decrypt=search.decrypt)
         if cli.output_format == "jsonl":
-            cli.rows(map(dead_letter_row, iter_dead_letters(manager, criteria, limit, before)), LIST_COLUMNS)
+            cli.rows(map(dead_letter_row, matching), LIST_COLUMNS)
             return
-        records = list(iter_dead_letters(manager, criteria, limit, before))
+        records = list(matching)
         total = manager.count(criteria) if len(records) == limit else len(records)
         unpaid = False
         with suppress(RefillPending):
             unpaid = "unpaid" in runtime.queries.attention.counts()
     to_row = _described_row if cli.output_format == "table" else dead_letter_row
     cli.rows([to_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
-    encrypted = [record.id for record in records if record.run and PLACEHOLDER in record.reason]
-    if encrypted and cli.output_format == "table":
-        cli.echo(
-            f"note: {PLACEHOLDER} is an error message that may contain personal data; "
-            f"read it with `orderwright dlq show {encrypted[0]}`"
-        )
+    if cli.output_format == "table" and any(PLACEHOLDER in record.reason for record in records):
+        cli.echo(f"note: {PLACEHOLDER} is an error message that may contain personal data; {_NEEDS_KEYS}")
     if unpaid:
         cli.echo(
             "note: some orders have shipped but are unpaid; list them with `orderwright orders list --payment unpaid`"
@@ -107,7 +107,8 @@ def groups(
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:
-        records = runtime.dead_letter_manager().groups(build_filter(cli, terms), limit=limit)
+        search = runtime.queries.dead_letter.search(personal_data=True)
+        records = search.groups(build_filter(cli, runtime, terms), limit=limit)
     rows = [{**asdict(entry), "where": entry.place} for entry in records]
     cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
     if records and cli.output_format == "table":
@@ -125,6 +126,7 @@ def show(cli: Cli, letter_id: DeadLetterId) -> None:
         **dead_letter_row(record),
         **_message_fields(record),
         "retry_would": asdict(retry_preview),
+        "retry_result": detail.retry_result,
         "history": history,
         "advice": advice,
     }
@@ -132,8 +134,11 @@ def show(cli: Cli, letter_id: DeadLetterId) -> None:
         cli.object(fields)
         return
     cli.object(_described_row(record) | _message_fields(record))
-    print("\nRETRY PREVIEW")
-    cli.object({key: value for key, value in asdict(retry_preview).items() if value not in ("", (), None)})
+    if record.state in {"open", "discarded"}:
+        print("\nRETRY PREVIEW")
+        cli.object({key: value for key, value in asdict(retry_preview).items() if value not in ("", (), None)})
+    elif detail.retry_result:
+        print(f"\nRETRY\n{detail.retry_result}")
     if history:
         print("\nHISTORY")
         cli.rows(history, ["at", "type", "by", "note"])
@@ -152,33 +157,43 @@ def export(
     count = 0
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
-        for record in iter_dead_letters(manager, build_filter(cli, terms), limit, 0, oldest=True):
+        for record in iter_dead_letters(manager, build_filter(cli, runtime, terms), limit, 0, oldest=True):
             [full_record] = manager.dead_letters.get([record.id])
             print(to_json({**dead_letter_row(full_record), **_message_fields(full_record, encoded=True)}))
             count += 1
     cli.echo(counted(count, "dead letter"))
 
 
-def build_filter(cli: Cli, terms: list[str] | None, *, discarded: bool = False) -> "Filter":
+def build_filter(cli: Cli, runtime: "Runtime", terms: list[str] | None, *, discarded: bool = False) -> "Filter":
     """Parse filter terms. Unless they specify a state, match the open dead letters, or the discarded ones."""
     from orderwright.application.dead_letters.filters import BadFilter, parse_filter
     from orderwright.application.ports.dead_letters import DeadLetterState
 
     state = DeadLetterState.DISCARDED if discarded else DeadLetterState.OPEN
     try:
-        return parse_filter(" ".join(terms or []), now=datetime.now(UTC), state=state, zone=cli.settings.zone)
+        criteria = parse_filter(" ".join(terms or []), now=datetime.now(UTC), state=state, zone=cli.settings.zone)
     except BadFilter as error:
         raise Usage(str(error)) from None
+    criteria, unsearched = runtime.queries.dead_letter.search(personal_data=True).select(criteria)
+    if unsearched:
+        cli.echo(f"note: the filter omits {counted(unsearched, 'dead letter')} with an encrypted error; {_NEEDS_KEYS}")
+    return criteria
 
 
 def iter_dead_letters(
-    manager: "DeadLetterManager", criteria: "Filter", limit: int | None, after: int, *, oldest: bool = False
+    manager: "DeadLetterManager",
+    criteria: "Filter",
+    limit: int | None,
+    after: int,
+    *,
+    oldest: bool = False,
+    decrypt: Callable[[Sequence["DeadLetterRecord"]], list["DeadLetterRecord"]] = list,
 ) -> Iterator["DeadLetterRecord"]:
     """Yield matching dead letters, fetching one page at a time to bound memory use."""
     remaining = limit
     while remaining is None or remaining > 0:
         page = manager.page(criteria, after=after, limit=min(PAGE_SIZE, remaining or PAGE_SIZE), newest=not oldest)
-        yield from page
+        yield from decrypt(page)
         if len(page) < min(PAGE_SIZE, remaining or PAGE_SIZE):
             return
         after = page[-1].id

@@ -5,6 +5,7 @@ import typing as _typing
 from orderwright.application.api.models import AttentionItem as AttentionItem
 from orderwright.application.api.models import ComponentLine as ComponentLine
 from orderwright.application.api.models import DeadLetter as DeadLetter
+from orderwright.application.api.models import DeadLetterGroup as DeadLetterGroup
 from orderwright.application.api.models import Document as Document
 from orderwright.application.api.models import Hold as Hold
 from orderwright.application.api.models import IncomingStock as IncomingStock

@@ -56,6 +56,7 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
 class HoldRow(NamedTuple):
     """One of an order's several holds, with the button for its next step."""
 
+    item_key: str
     label: str
     cause: str
     advice: str
@@ -149,6 +150,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
         "": {},
         "order": order,
         "item": {**order, "item": action.item},
+        "hold": {**order, "hold": action.hold},
         "parcel": {**order, "number": action.parcel},
         "units": {**order, "number": action.parcel, "units": 1 if lines else None, **lines},
         "uncompensated": {**order, "resolution": "none"},
@@ -177,10 +179,8 @@ def _hold_row(view: OrderView, name: str) -> HoldRow:
         actions = (*link_to_shop(view)[1], *actions)  # a change in the shop ends this hold
     payments = [action for action in actions if action.when is Condition.PAID_ELSEWHERE]
     button = next((button for button in buttons(payments or actions) if button.route != "order"), None)
-    if button and button.route == "release_form":
-        button = button._replace(arguments={**button.arguments, "hold": name})
     deadline = hold.until if view.has_unshipped_goods() else None
-    return HoldRow(hold_label(hold), hold_cause(view, name), advice, deadline, button)
+    return HoldRow(hold.item_key, hold_label(hold), hold_cause(view, name), advice, deadline, button)
 
 
 def _first_step(advice: Sequence[Action]) -> Button | None:
@@ -260,7 +260,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.SHOW_ORDER: _VIEW_ORDER,
     ActionName.DISMISS: ("dismiss_form", "Dismiss", "item"),
     ActionName.SETTLE: ("settle_form", "Record repayment", "item"),
-    ActionName.RELEASE_HOLD: ("release_form", "Release", "order"),
+    ActionName.RELEASE_HOLD: ("release_form", "Release", "hold"),
     ActionName.CANCEL_ORDER: ("cancel_form", "Cancel order", "order"),
     ActionName.CHANGE_ADDRESS: ("address_form", "Change address", "order"),
     ActionName.SWAP_SKU: ("edit_order_form", "Edit items", "order"),

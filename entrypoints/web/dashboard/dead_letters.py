@@ -12,9 +12,11 @@ from werkzeug import Request
 from orderwright.application.dead_letters import Outcome, parse_filter
 from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
+from orderwright.application.dead_letters.search import DeadLetterSearch, needs_error_text
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.job_descriptions import describe_key
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.text import Text, join
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
@@ -53,15 +55,25 @@ def bulk_operations(criteria: Filter) -> Sequence[Operation]:
 
 def index(context: RequestContext) -> Page:
     """List matching dead letters, by cause and newest first. The state filter defaults to open."""
-    manager, text = context.runtime.dead_letter_manager(), context.query_param("q") or context.request.form.get("q", "")
-    criteria = parse_filter(text, now=context.runtime.queries.now(), zone=context.runtime.settings.zone)
+    manager, text = context.runtime.dead_letter_manager(), _filter_text(context)
+    try:
+        parsed = parse_filter(text, now=context.runtime.queries.now(), zone=context.runtime.settings.zone)
+    except CommandRefused as error:
+        return Page("dead_letters.html", {"q": text, "filter_error": str(error)}, 409)
+    search = _search(context, parsed)
+    criteria, unsearched = search.select(parsed)
     before = context.query_param("before") or ""
     records = manager.page(criteria, after=int(before) if before.isdecimal() else 0, limit=PAGE_SIZE, newest=True)
-    dry_runs = {dry_run.letter: dry_run for dry_run in manager.dry_run([record.id for record in records])}
+    open_ids = [record.id for record in records if record.state is DeadLetterState.OPEN]
+    dry_runs = {dry_run.letter: dry_run for dry_run in manager.dry_run(open_ids)}
     data = {
         "q": text,
-        "groups": manager.groups(criteria, limit=PAGE_SIZE),
-        "dead_letters": [(record, dry_runs.get(record.id)) for record in records],
+        "filter_error": "",
+        "is_private": _is_private(parsed),
+        "revealed": search.keys is not None,
+        "unsearched": unsearched,
+        "groups": search.groups(criteria, limit=PAGE_SIZE),
+        "dead_letters": [(record, dry_runs.get(record.id)) for record in search.decrypt(records)],
         "total": manager.count(criteria),
         "operations": bulk_operations(criteria),
         "before": records[-1].id if len(records) == PAGE_SIZE else None,
@@ -69,9 +81,39 @@ def index(context: RequestContext) -> Page:
     return Page("dead_letters.html", data)
 
 
+def apply_filter(context: RequestContext) -> ViewResult:
+    """Filter the list. Proxies log URLs, so a filter enters one only if it has matches and no text of an error."""
+    page = index(context)
+    if page.data.get("dead_letters") and not page.data["is_private"]:
+        return Redirect("", "dead_letters", {"q": page.data["q"], "reveal": context.query_param("reveal")})
+    return page
+
+
+def _filter_text(context: RequestContext) -> str:
+    """Return the filter. A text without an operator is an order's ID or its number in the shop."""
+    text = context.query_param("q") or context.request.form.get("q", "").strip()
+    if not text or not text.isprintable() or "=" in text or "~" in text:
+        return text
+    ids = {encode_id(spelling) for spelling in (text, text.upper(), text.removeprefix("#"))}
+    return "order=" + ",".join(sorted(ids.union(context.runtime.queries.orders.by_shop_number(text))))
+
+
+def _is_private(criteria: Filter) -> bool:
+    return any(term.field == "reason" for term in criteria.terms)
+
+
+def _search(context: RequestContext, criteria: Filter) -> DeadLetterSearch:
+    """Return the user's search. An operator who filters by an error's text thereby asks for personal data."""
+    is_requested = context.has_role(Role.OPERATE) and any(map(needs_error_text, criteria.terms))
+    revealed = context.shows_personal_data() or is_requested
+    if revealed:
+        context.log_access("errors of dead letters")
+    return context.runtime.queries.dead_letter.search(personal_data=revealed)
+
+
 def show(context: RequestContext, dead_letter_id: int) -> Page:
     """Show a dead letter. Its message body is shown only on request and requires the operate role."""
-    revealed = context.reveals_personal_data()
+    revealed = context.shows_personal_data()
     detail = context.runtime.queries.dead_letter.get(dead_letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry
     if revealed:
@@ -82,6 +124,7 @@ def show(context: RequestContext, dead_letter_id: int) -> Page:
         "record": record,
         "dry_run": dry_run,
         "retry_preview": dry_run.outlook if may_repeat_refund else _retry_preview(record, dry_run),
+        "retry_result": detail.retry_result,
         "history": detail.history,
         "revealed": revealed,
         "body": (record.body or b"")[:MAX_BODY_BYTES].decode("utf-8", "backslashreplace") if revealed else "",
@@ -195,7 +238,7 @@ def process_batch(context: RequestContext) -> Page:
             f"cannot {operation} dead letters in this state: to be retried or discarded, a dead letter must be open; "
             "to be restored, it must have been discarded"
         )
-    matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
+    matching = _search(context, criteria).select(Filter((*criteria.terms, FilterTerm("until", (until,))))).criteria
     total = _number(context.request, "total")
     if "until" not in form:
         total = manager.count(matching)
@@ -217,6 +260,7 @@ def process_batch(context: RequestContext) -> Page:
     data = {
         "operation": operation,
         "q": text,
+        "is_private": _is_private(criteria),
         "note": form.get("note", ""),
         "until": until.isoformat(),
         "after": batch[-1].id if batch else 0,
@@ -254,6 +298,7 @@ def _number(request: Request, name: str) -> int:
 
 ROUTES = (
     Route("/dead-letters", "dead_letters", Role.LOOK, index),
+    Route("/dead-letters/filter", "dead_letters_filter", Role.LOOK, apply_filter, "POST"),
     Route("/dead-letters", "dead_letters_bulk", Role.ADMINISTER, process_batch, "POST", index),
     Route("/dead-letter/<int:dead_letter_id>", "dead_letter", Role.LOOK, show),
     *action_routes("/retry/<int:dead_letter_id>", "retry", partial(decide, Operation.RETRY), decision_form),

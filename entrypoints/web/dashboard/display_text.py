@@ -302,6 +302,11 @@ def _problem_tag(problem: Problem) -> str:
     return Text(*(in_words(part) if isinstance(part, str) else part for part in parts_of(problem.tag)))
 
 
+def without_placeholder(text: str) -> str:
+    """Say in words that a service's message is not shown."""
+    return text.replace(PLACEHOLDER, "the message is hidden, because it may contain personal data")
+
+
 def sentence(name: str) -> str:
     """Convert a class name to sentence case: `OrderPlaced` becomes "Order placed"."""
     return _EVENTS.get(name) or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()

@@ -3,10 +3,14 @@
 The operator can dismiss a problem, or record a refund that staff made outside Orderwright.
 """
 
+from collections.abc import Sequence
+
 from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed, why_indivisible
+from orderwright.application.attention.source import AttentionItem
 from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.core.attention_item import ActionName, Item, Kind
 from orderwright.domain.process.payments.money_owed import total_owed
 from orderwright.domain.text import Text, values_of
@@ -33,6 +37,7 @@ def index(context: RequestContext) -> Page:
         "counts": query.counts(),
         "page": page._replace(items=items),
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
+        "notes": _notes(context, items),
         "shop_numbers": context.runtime.queries.orders.shop_numbers(item.order_id for item in items if item.order_id),
         "product_names": product_names(context, [item.problem + item.action for item in items]),
         "line_names": context.runtime.queries.products.names_in_orders(order_ids),
@@ -97,6 +102,19 @@ def _why_item_is_gone(context: RequestContext, order_id: str) -> str:
     if owed := total_owed(view):
         return Text(f"{subject} has changed or ended{result}. The customer is still owed ", view.money(owed))
     return f"{subject} no longer needs attention{result}"
+
+
+def _notes(context: RequestContext, items: Sequence[AttentionItem]) -> dict[str, dict[str, str]]:
+    """Return the notes of holds and refused steps, by order ID and item key, if the list shows personal data."""
+    order_ids = sorted(
+        {item.order_id for item in items if item.order_id and item.kind in {Kind.HOLD, Kind.CUSTOM_STEP}}
+    )
+    if not context.shows_personal_data():
+        return {}
+    notes = context.runtime.queries.order_detail.item_notes([encode_id(order_id) for order_id in order_ids])
+    if with_notes := [order_id for order_id in notes if notes[order_id]]:
+        context.log_access(f"notes in the orders {', '.join(with_notes)}")
+    return notes
 
 
 def _item(context: RequestContext, order_id: str) -> Item | None:

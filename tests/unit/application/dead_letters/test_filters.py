@@ -65,7 +65,7 @@ def test_caller_sets_the_default_state() -> None:
         ("since!=2h", "since", "only the = operator"),
         ("id=x", "id", "not a number"),
         ("id=9999999999999999", "id", "not a number"),
-        ("group=zz", "group", "eight hexadecimal digits"),
+        ("group=zz", "group", "hexadecimal digits"),
         ("capture", "filter", "write field=value"),
         ("reason~'open", "filter", "quotation mark"),
         ("order=\x1b[2J", "order", "cannot be printed"),

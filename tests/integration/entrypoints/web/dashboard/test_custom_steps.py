@@ -158,6 +158,7 @@ def test_data_and_reported_reasons_are_shown_only_with_personal_data(pipeline, s
     for path in ("/order/o1", "/order/o1?events=all", "/order/o1?as_of=0s", "/steps", "/attention", form):
         assert not any(secret in staff.page(path).text for secret in ("SO-17", "Charles")), path
     assert all(secret in staff.page("/order/o1?reveal=1").text for secret in ("SO-17", "Charles"))
+    assert "was refused · call Charles" in staff.page("/attention?reveal=1").text
 
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     table, document = (

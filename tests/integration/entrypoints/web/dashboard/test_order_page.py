@@ -109,7 +109,7 @@ def test_the_main_action_of_a_held_order_is_the_first_step_of_its_advice(staff):
         staff.do(c.HoldOrder(order_id, reason=reason))
     assert staff.main_actions("o1") == ["Release"]
     assert staff.main_actions("o2") == ["Change address"]
-    assert "/release/o2" in ParsedPage(staff.html("o2")).links
+    assert any(link.startswith("/release/o2") for link in ParsedPage(staff.html("o2")).links)
     staff.do(c.HoldOrder("o1", reason=HoldReason.SHOP_CHANGE, name="shop-2"))
     assert re.search(r"On hold \(other\) .* Release On hold \(shop change 2\) .* Release", text(staff.html("o1")))
     assert re.findall(r'value="([\w-]+)" checked', staff.browser.get("/release/o1?hold=shop-2").text) == ["shop-2"]
