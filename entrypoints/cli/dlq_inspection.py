@@ -59,7 +59,7 @@ LIST_COLUMNS = ["id", "state", "kind", "where", "order_id", "job", "attempts", "
 GROUP_COLUMNS = ["group", "letters", "where", "cause", "first_died_at", "died_at", "example"]
 PAGE_SIZE = 500
 BODY_PREVIEW_BYTES = 2_000
-_NEEDS_KEYS = "reading it requires the master key and a database login that may read the customers' keys"
+_ENCRYPTED_NOTE = f"note: {PLACEHOLDER} is an error that may contain personal data; set show_personal_data to see it"
 
 
 @command(app, "list", data=True)
@@ -74,7 +74,7 @@ def list_dead_letters(
     """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""
     with cli.runtime() as runtime:
         manager, criteria = runtime.dead_letter_manager(), build_filter(cli, runtime, terms)
-        search = runtime.queries.dead_letter.search(personal_data=True)
+        search = runtime.queries.dead_letter.search(personal_data=cli.settings.show_personal_data)
         matching = iter_dead_letters(manager, criteria, limit, before, decrypt=search.decrypt)
         if cli.output_format == "jsonl":
             cli.rows(map(dead_letter_row, matching), LIST_COLUMNS)
@@ -86,8 +86,9 @@ def list_dead_letters(
             unpaid = "unpaid" in runtime.queries.attention.counts()
     to_row = _described_row if cli.output_format == "table" else dead_letter_row
     cli.rows([to_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
-    if cli.output_format == "table" and any(PLACEHOLDER in record.reason for record in records):
-        cli.echo(f"note: {PLACEHOLDER} is an error message that may contain personal data; {_NEEDS_KEYS}")
+    encrypted = [record.id for record in records if record.run and PLACEHOLDER in record.reason]
+    if encrypted and cli.output_format == "table":
+        cli.echo(f"{_ENCRYPTED_NOTE}, or read one with `orderwright dlq show {encrypted[0]}`")
     if unpaid:
         cli.echo(
             "note: some orders have shipped but are unpaid; list them with `orderwright orders list --payment unpaid`"
@@ -107,12 +108,14 @@ def groups(
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:
-        search = runtime.queries.dead_letter.search(personal_data=True)
+        search = runtime.queries.dead_letter.search(personal_data=cli.settings.show_personal_data)
         records = search.groups(build_filter(cli, runtime, terms), limit=limit)
     rows = [{**asdict(entry), "where": entry.place} for entry in records]
     cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
     if records and cli.output_format == "table":
         cli.echo(f"to list the dead letters in a group: `orderwright dlq list group={records[0].group}`")
+        if any(PLACEHOLDER in entry.example for entry in records):
+            cli.echo(_ENCRYPTED_NOTE)
 
 
 @command(app, "show", data=True)
@@ -176,7 +179,10 @@ def build_filter(cli: Cli, runtime: "Runtime", terms: list[str] | None, *, disca
         raise Usage(str(error)) from None
     criteria, unsearched = runtime.queries.dead_letter.search(personal_data=True).select(criteria)
     if unsearched:
-        cli.echo(f"note: the filter omits {counted(unsearched, 'dead letter')} with an encrypted error; {_NEEDS_KEYS}")
+        cli.echo(
+            f"note: the filter omits {counted(unsearched, 'dead letter')} with an encrypted error; searching those "
+            "requires the master key and a database login that may read the customers' keys"
+        )
     return criteria
 
 

@@ -298,7 +298,7 @@ def _number(request: Request, name: str) -> int:
 
 ROUTES = (
     Route("/dead-letters", "dead_letters", Role.LOOK, index),
-    Route("/dead-letters/filter", "dead_letters_filter", Role.LOOK, apply_filter, "POST"),
+    Route("/filter-dead-letters", "dead_letters_filter", Role.LOOK, apply_filter, "POST"),
     Route("/dead-letters", "dead_letters_bulk", Role.ADMINISTER, process_batch, "POST", index),
     Route("/dead-letter/<int:dead_letter_id>", "dead_letter", Role.LOOK, show),
     *action_routes("/retry/<int:dead_letter_id>", "retry", partial(decide, Operation.RETRY), decision_form),

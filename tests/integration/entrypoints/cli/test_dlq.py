@@ -71,14 +71,14 @@ def test_list_shows_origin_and_escaped_reason_but_no_body(dlq: DlqCli) -> None:
     assert "secret" not in json.dumps(dlq.data("list"))
 
 
-def test_list_explains_a_reason_that_it_cannot_decrypt(dlq: DlqCli) -> None:
+def test_list_names_the_command_that_decrypts_a_reason(dlq: DlqCli) -> None:
     with psycopg.connect(dlq.dsn) as connection:
         connection.execute(
             "INSERT INTO dead_letters (kind, reason, origin, order_id, step, part, ordinal)"
             " VALUES ('run', 'status 500: [encrypted note]', 'worker', 'o1', 'risk', 0, 1)"
         )
     dlq.add_message()
-    assert "master key" in dlq.call("list").stderr
+    assert "`orderwright dlq show 1`" in dlq.call("list").stderr
     assert dlq.call("list", "kind=message").stderr == ""
     assert dlq.call("list", "--json").stderr == ""
 

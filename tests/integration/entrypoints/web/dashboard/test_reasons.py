@@ -1,6 +1,5 @@
 """Who can read, group and filter the encrypted errors of dead letters and the notes of holds."""
 
-import base64
 import json
 import re
 import shlex
@@ -58,9 +57,16 @@ def failures(shop, client):
 
 
 @pytest.fixture
-def cli(database):
+def cli(database, tmp_path):
+    environment = {
+        "DATABASE_URL": database,
+        "COLUMNS": "300",
+        "ORDERWRIGHT_SHOW_PERSONAL_DATA": "true",
+        "ORDERWRIGHT_ERASURE_LOG_FILE": str(tmp_path / "erasures.jsonl"),
+    }
+
     def call(*arguments):
-        result = CliRunner().invoke(app, arguments, env={"DATABASE_URL": database, "COLUMNS": "300"})
+        result = CliRunner().invoke(app, arguments, env=environment)
         assert result.exit_code == 0, result.output
         return result
 
@@ -72,7 +78,7 @@ def listed(response):
 
 
 def apply_filter(browser, text):
-    response = browser.post("/dead-letters/filter", {"q": text})
+    response = browser.post("/filter-dead-letters", {"q": text})
     return browser.get(response.headers["Location"]) if response.status_code == 303 else response
 
 
@@ -98,9 +104,8 @@ def test_the_cli_groups_and_filters_by_the_error_as_in_the_runbook(failures, sho
     assert tables_with(shop, "Timeout after") == []
 
 
-def test_without_the_master_key_a_filter_does_not_guess_and_says_so(failures, cli, monkeypatch):
-    monkeypatch.delenv("ORDERWRIGHT_PREVIOUS_MASTER_KEY")
-    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY", base64.b64encode(bytes(range(32))).decode())
+def test_without_the_master_key_a_filter_does_not_guess_and_says_so(failures, shop, cli):
+    shop.store.sql("UPDATE person_keys SET master = 'unknown'")
     assert len(json.loads(cli("dlq", "list", "--json").stdout)) == 3
     for term in ("reason~timeout", "reason!~timeout"):
         result = cli("dlq", "list", term, "--json")
@@ -122,7 +127,7 @@ def test_an_operator_filters_without_the_text_entering_a_url_or_the_database(fai
     assert "scheme_not" not in operator.get("/dead-letters").text
     assert "scheme_not_enabled" in operator.get("/dead-letters?reveal=1").text
     assert "scheme_not_enabled" in sign_in("operate", show_personal_data=True).get("/dead-letters").text
-    response = operator.post("/dead-letters/filter", {"q": "reason~scheme_not"})
+    response = operator.post("/filter-dead-letters", {"q": "reason~scheme_not"})
     assert listed(response) == [1]
     page = ParsedPage(response.text)
     assert [url for url in page.links + [form["action"] for form, _ in page.forms] if "scheme" in url] == []
