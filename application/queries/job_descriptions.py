@@ -15,7 +15,7 @@ _JOBS: Mapping[type, str] = {
     meanings.ApplyEdit: "apply edit {job.edit}",
     meanings.ApproveRefund: "approve an automatic refund",
     meanings.SyncWhilePicking: "check the payment during picking",
-    meanings.ExpireHold: "expire a hold",
+    meanings.ExpireHold: "cancel the unshipped units of a held order",
     meanings.CheckAuthorization: "check the expiring authorization",
     meanings.AwaitProvider: "check whether the former provider is configured again",
     meanings.PollLabel: "poll a label of parcel {job.parcel}",

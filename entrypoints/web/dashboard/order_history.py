@@ -356,7 +356,7 @@ def _describe_hold(event: orders.HoldPlaced | orders.HoldReleased) -> str:
     if isinstance(event, orders.HoldReleased):
         return f"{hold} released"
     if event.until:
-        hold += Text(" until ", event.until)
+        hold += Text(", cancels unshipped units at ", event.until)
     return Text(hold, ": ", event.rule_reason) if event.rule_reason else hold
 
 

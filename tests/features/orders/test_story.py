@@ -96,7 +96,7 @@ def test_an_order_with_a_return_takes_ten_sentences(shop):
         "The customer requested return 1 for 1 × Teapot (wrong size).",
         "ben approved return 1.",
         "The API client scanner received return 1, restocking 1 × Teapot.",
-        "The API client scanner completed return 1 with a refund of €30.00.",
+        "The API client scanner completed return 1 with an approved refund of €30.00.",
         "The payment provider refunded €30.00.",
     ]
 
@@ -119,7 +119,7 @@ def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_z
     do(shop, c.EditOrder("o1", remove={1: 1}), "support desk")
     do(shop, c.CancelOrder("o1", reason="customer"), "shop:main")
     assert story(shop)[2:] == [
-        "ada put the order on hold until Jan 2, 2100, 00:00 (incorrect address).",
+        "ada put the order on hold (incorrect address), to be cancelled if still held on Jan 2, 2100, 00:00.",
         "A staff member released the hold (incorrect address).",
         "ada put the order on hold for legal.",
         "ada released the hold for legal.",
