@@ -78,6 +78,13 @@ def test_a_parcel_is_in_transit_unless_its_tracking_fails_or_is_overdue() -> Non
         assert status_of(job, order=order, breaker=closed)[0] == "waits"
 
 
+def test_an_order_waits_for_the_warehouse_while_its_pick_is_polled() -> None:
+    order = FakeOrder(parcel_details=[{"number": 1, "state": "picking"}])
+    poll = LABEL._replace(key=JobKey("o1", Step.SHIP, 1))
+    for job in (poll, poll._replace(state="running")):
+        assert status_of(job, order=order) == ("moves", "Waiting for the warehouse to ship parcel 1.")
+
+
 def test_an_order_is_partially_delivered_only_if_a_parcel_did_not_arrive() -> None:
     for state, outcome in (
         ("stood_down", "delivered, except for the cancelled units"),
