@@ -7,12 +7,14 @@ from itertools import takewhile
 from typing import Protocol
 
 from orderwright.application.feed.reader import read_pages, type_names
+from orderwright.application.order_views import view_of
 from orderwright.application.ports.event_feed import EventFeed, EventFilter
 from orderwright.application.ports.store import EventReader, RecordedEvent, StockStore
 from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.order_view import OrderView, with_originals
 from orderwright.domain.text import Text
 
 AsOf = int | datetime
@@ -81,3 +83,8 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
             )
         )
     return list(takewhile(lambda recorded: includes(as_of, recorded), events))
+
+
+def with_originals_as_of(store: EventReader, view: OrderView, as_of: AsOf | None) -> OrderView:
+    """Return the view with the orders that it replaces, optionally as they were at `as_of`."""
+    return with_originals(view, lambda order_id: view_of(order_id, order_events(store, order_id, as_of)))

@@ -61,9 +61,11 @@ def report(  # noqa: PLR0913 - one argument per option
 
     Returns: the first `action` is `requested`, or `claimed` for a parcel problem or a cancelled replacement. The return
     can then be `rejected` or `cancelled`. Received units are `restocked` or `written_off`. Settled units are
-    `refunded`, `replaced`, `not_compensated`, or `already_refunded` if an earlier refund covered them. The first row of
-    a settlement holds the whole `refund` and `fee`. `refund` is the approved amount, including any part owed to a gift
-    card; the payments report shows what the provider paid. Units that were settled without a refund are
+    `refunded`, `replaced`, `not_compensated`, or `already_refunded` if an earlier refund covered them. A refund shows
+    its state on the day of the export: it is `refund_failed` or `refund_owed` while any part is unpaid. If no money
+    goes back, it is `refund_credited` (it lowered the amount due), `refund_kept`, `refund_deducted` or
+    `refund_withdrawn`. The first row of a settlement holds the whole `approved_refund` and `fee`, and `refund` is
+    the part that has gone back to the customer. Units that were settled without a refund are
     `refunded_in_shop` if a connected shop refunded them. If it does so later, that row follows `not_compensated`.
 
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.domain.returns import ReturnReason, ReturnStatus
-from orderwright.domain.values import format_money
+from orderwright.domain.values import Money, format_money
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 app = group("returns", "Manage customer returns, and refund or exchange the returned goods.")
 
 Number = Annotated[int, typer.Argument(metavar="NUMBER", help="the return's number, as shown by `returns list`", min=1)]
-COLUMNS = ["order_id", "number", "status", "reason", "goods", "received", "refunded", "replacement_id", "created_at"]
+COLUMNS = ["order_id", "number", "status", "reason", "goods", "received", "refund", "replacement_id", "created_at"]
 
 
 @command(app, "list", data=True)
@@ -46,10 +46,12 @@ def list_returns(
 
 
 def _table_row(entry: "ReturnEntry") -> dict[str, Any]:
+    currency = entry.refunded.currency if entry.refunded else ""
+    parts = entry.refund_outcome.parts() if entry.refund_outcome else {}
     return asdict(entry) | {
         "goods": [f"{line.quantity} x {line.sku}" for line in entry.lines],
         "received": sum(line.restocked + line.written_off for line in entry.lines),
-        "refunded": entry.refunded and format_money(entry.refunded),
+        "refund": [f"{format_money(Money(amount=part, currency=currency))} {name}" for name, part in parts.items()],
     }
 
 

@@ -31,6 +31,7 @@ from orderwright.application.returns.queries import ReturnLine as ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch as PrintBatch
 from orderwright.application.shipping.batch_types import SkippedParcel as SkippedParcel
 from orderwright.application.stock.models import StockMovement as StockMovement
+from orderwright.domain.process.accounts.refund_outcome import RefundOutcome as RefundOutcome
 from orderwright.domain.text import TextValue as TextValue
 
 if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports

@@ -101,6 +101,14 @@ RETURN_TONES: Mapping[str, str] = {
     "received": "warning",
     "settled": "success",
 }
+REFUND_PARTS: Mapping[str, str] = {
+    "failed": "could not be refunded",
+    "owed": "not yet refunded",
+    "credited": "set off against the amount due",
+    "kept": "kept by the shop",
+    "deducted": "covered by an earlier refund",
+}
+"""The words after each amount of a `RefundOutcome`, unless they are its name."""
 EDIT_TONES: Mapping[str, str] = {"pending": "warning", "applied": "success", "refused": "danger"}
 STEP_POINTS: Mapping[str, str] = {
     "authorize": "the payment authorization",
@@ -232,17 +240,18 @@ def refunds_through_shop(view: OrderView) -> bool:
     return payer.repayments(view).is_reported and not is_paid_later
 
 
+def payment_status(order: OrderSummary) -> str:
+    """Return the status for pages and exports. Before the payment step, it reflects money outside the gateway."""
+    if order.payment == "none" and order.awaited:
+        return "partially_paid" if order.paid else "awaiting_payment"
+    return "paid" if order.payment == "none" and order.paid >= order.total else order.payment
+
+
 def payment_badge(order: OrderSummary) -> tuple[str, str]:
     """Return the label and color of the payment status."""
     if not (order.total or order.paid or order.awaited):
         return "no charge", "gray"
-    name = order.payment
-    if name == "none" and order.awaited:  # the order has not reached the payment step
-        name = "partially_paid" if order.paid else "awaiting_payment"
-    elif name == "none" and order.paid >= order.total:
-        name = "paid"
-    elif name == "none" and order.outcome:
-        name = "voided"
+    name = payment_status(order)
     return PAYMENTS[name], TONES.get(name, "gray")
 
 

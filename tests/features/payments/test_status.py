@@ -122,5 +122,5 @@ def test_the_summary_agrees_with_the_balance_in_random_histories(batch):
             assert (row.paid, row.returned) == (money.paid, money.returned), (history, event)
             assert is_consistent(row.payment, money), (history, event, row.payment, money)
         assert row == fold_order(events), history
-        if row.outcome:
+        if row.outcome and not (row.outcome == "cancelled" and money.owed):  # such as a gift card's part
             assert row.payment not in {"authorized", "partially_paid"}, history

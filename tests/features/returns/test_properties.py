@@ -8,12 +8,16 @@ from msgspec.structs import replace
 from orderwright.application.commands import handler
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.accounts.balance import balance
+from orderwright.domain.process.accounts.refund_outcome import refund_outcome
+from orderwright.domain.process.core.order_view import with_originals
 from orderwright.domain.process.payments import refunds
 from orderwright.domain.process.returns import eligibility, restocking, settlement
 from orderwright.domain.returns import Return, Returns
 from orderwright.domain.values import by_line
 from tests.kit.plugins.seeds import run_seed
 from tests.kit.return_histories import violations
+from tests.kit.shop.shop import Shop
 
 BATCH_SIZE = 25
 
@@ -83,3 +87,29 @@ def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
             if any(v.removeprefix("K42 ").startswith(expected) for v in violations(s))
         )
     assert violations(caught) == []
+
+
+@pytest.mark.slow
+def test_the_refunds_of_returns_agree_with_the_balance_in_random_histories(monkeypatch):
+    work = Shop.work
+    disagreements, seen = [], set()
+
+    def work_and_compare(shop):
+        work(shop)
+        paid = shop.view("o1")
+        total = Counter()
+        for credit in paid.returns.credits:
+            parts = refund_outcome(with_originals(shop.view(credit.order_id), shop.view), credit.number).parts()
+            total.update(parts)
+            if any(amount < 0 for amount in parts.values()) or sum(parts.values()) != credit.amount.amount:
+                disagreements.append((credit, parts))
+        money = balance(paid) if total else None
+        if money and (total["refunded"] > money.returned or total["owed"] + total["failed"] > money.owed):
+            disagreements.append((total, money))
+        seen.update(total)
+
+    monkeypatch.setattr(Shop, "work", work_and_compare)
+    for seed in range(run_seed() * 1000, run_seed() * 1000 + BATCH_SIZE):
+        violations(seed)
+        assert disagreements == [], f"seed {seed}"
+    assert "refunded" in seen

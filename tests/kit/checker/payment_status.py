@@ -273,11 +273,15 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int, aw
         return "partially_paid" if paid > returned else "awaiting_payment"
     if paid and returned > ignored:
         return "refunded" if returned >= paid else "partially_refunded"
-    if not is_used:
-        return "voided" if is_released else "authorized" if authorizations else "none"
+    if not is_used and not is_released and (authorizations or not model.outcome):
+        return "authorized" if authorizations else "none"
+    if not is_used and not paid:
+        return "voided"
     if paid >= total:
         return "paid"
-    if any(in_advance[-1:]):
+    if not is_used and model.gross_price(+(model.ordered - model.cancelled)) > paid:
+        return "partially_paid"
+    if any(in_advance[-1:]) or not is_used:
         cash = sum(due for _, due in _cash_by_parcel(model)) - _undelivered(model, events)
         is_short = model.outcome == "cancelled" or (has_failed and not model.cancelled and cash <= 0)
         return "voided" if not paid else "partially_paid" if is_short else "paid"

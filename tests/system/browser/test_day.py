@@ -203,7 +203,7 @@ def settle_a_return(staff, shop):
     staff.see("You confirmed:")
     await_that(shop.is_idle)
     staff.visit(f"/order/{SWAPPED}")
-    staff.see("Completed", "Refund of €20.42")
+    staff.see("Completed", "€20.42 refunded")
 
 
 def check_the_stock(shop, order_ids, on_hand):

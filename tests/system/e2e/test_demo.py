@@ -44,7 +44,7 @@ def test_all_orders_close_and_totals_match(finished_demo: tuple[Program, dict[st
 def test_demo_includes_delivered_cancelled_and_voided_orders(finished_demo: tuple[Program, dict[str, object]]) -> None:
     _, report = finished_demo
     outcomes = {(axes["order"], axes["payment"]) for axes in report["axes"]}  # type: ignore[attr-defined]
-    assert {("delivered", "paid"), ("cancelled", "none"), ("cancelled", "voided")} <= outcomes
+    assert {("delivered", "paid"), ("cancelled", "voided")} <= outcomes
 
 
 def test_orders_can_be_inspected_after_the_demo(finished_demo: tuple[Program, dict[str, object]]) -> None:

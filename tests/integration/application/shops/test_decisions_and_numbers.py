@@ -210,7 +210,7 @@ def test_staff_finish_each_kind_of_return_with_one_form(connect):
         for path in ("receive-return", "resolve-parcel", "restock-shop-order")
     )
     assert "The shop has already refunded €4.99 for these goods." in staff.page(receive).text
-    assert "Refund of €4.99" in staff.follow(staff.confirm(staff.review(receive, "/receive-return/")))
+    assert "€4.99 refunded" in staff.follow(staff.confirm(staff.review(receive, "/receive-return/")))
     assert "No compensation" in staff.follow(staff.confirm(staff.review(restock, "/resolve-parcel/")))
     assert "restocked shortly" in staff.follow(staff.submit(restock_older, "/restock-shop-order/"))
     shop.settle()

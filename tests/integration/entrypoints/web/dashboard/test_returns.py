@@ -41,7 +41,7 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert "Receive 2 units (1 written off), complete the return of 2 x cup and refund €17.50\n" in text(review)
     assert "This restocks 1 unit at MAIN.A fee of €2.50 is withheld." in text(review)
     assert not shop.view("o1").payment.refunds
-    assert "Refund of €17.50, after a fee of €2.50" in admin.follow(admin.confirm(review))
+    assert "€17.50 not yet refunded, after a fee of €2.50" in admin.follow(admin.confirm(review))
     assert "already submitted" in admin.follow(admin.confirm(review))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
     assert "cup 2 returned" in " ".join(admin.page("/order/o1").text.split())

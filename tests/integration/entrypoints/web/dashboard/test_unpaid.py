@@ -78,11 +78,11 @@ def test_a_fully_returned_unpaid_invoice_is_not_charged(shop):
     assert "payment approved" not in shop.browser.get("/order/o1").text
 
 
-def test_the_export_adds_the_open_amount_as_its_last_column(shop):
+def test_the_export_has_the_open_amount_as_a_column(shop):
     shop.do(c.CollectPayment("o1", how="elsewhere", amount=499))
     header, *rows = csv.reader(shop.browser.get("/orders.csv?awaits_payment=1").text.splitlines())
-    assert header[3:] == ["payment", "fulfillment", "country", "currency", "total", "captured", "refunded", "awaited"]
-    assert [row[-1] for row in rows] == ["2499", "24.99", "20.00"]
+    assert header[3:11] == ["payment", "fulfillment", "country", "currency", "total", "captured", "refunded", "awaited"]
+    assert [row[10] for row in rows] == ["2499", "24.99", "20.00"]
     assert [row[3] for row in rows] == ["awaiting_payment", "awaiting_payment", "partially_paid"]
 
 
