@@ -52,20 +52,25 @@ class DeadLetterSearch:
     store: EventReader
     keys: Callable[[], KeyStore] | None
 
-    def select(self, criteria: Filter) -> Selection:
-        """Replace the terms about the error with the IDs of the dead letters that match them."""
+    def select(self, criteria: Filter, *, after: int = 0, limit: int | None = None) -> Selection:
+        """Replace the terms about the error with the IDs of the dead letters that match them.
+
+        A caller that reads only one page passes its `after` and `limit`, so that the search stops at the page's end.
+        """
         terms = [term for term in criteria.terms if needs_error_text(term)]
         if not terms:
             return Selection(criteria)
         others = [term for term in criteria.terms if term not in terms]
         ids = []
         unsearched = 0
-        for record in self._scan(others):
+        for record in self._scan(others, after):
             results = [_matches(term, record) for term in terms]
             if all(results):
                 ids.append(record.id)
             elif False not in results:
                 unsearched += 1
+            if len(ids) == limit:
+                break
         return Selection(Filter((*others, FilterTerm("id", tuple(ids)))), unsearched)
 
     def groups(self, criteria: Filter, *, limit: int) -> Sequence[DeadLetterGroup]:
@@ -89,8 +94,7 @@ class DeadLetterSearch:
         keys.fetch(note.owner for note in notes.values() if isinstance(note, Sealed))
         return [_decrypted(record, notes[record.id], keys) if record.id in notes else record for record in records]
 
-    def _scan(self, terms: Sequence[FilterTerm]) -> Iterator[DeadLetterRecord]:
-        after = 0
+    def _scan(self, terms: Sequence[FilterTerm], after: int = 0) -> Iterator[DeadLetterRecord]:
         while page := self.dead_letters.page(Filter(tuple(terms)), after=after, limit=PAGE_SIZE):
             yield from self.decrypt(page)
             after = page[-1].id

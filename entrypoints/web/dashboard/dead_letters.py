@@ -238,9 +238,14 @@ def process_batch(context: RequestContext) -> Page:
             f"cannot {operation} dead letters in this state: to be retried or discarded, a dead letter must be open; "
             "to be restored, it must have been discarded"
         )
-    matching = _search(context, criteria).select(Filter((*criteria.terms, FilterTerm("until", (until,))))).criteria
+    previous = {name: _number(context.request, name) for name in ("done", "not_done")}
+    limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
+    after = _number(context.request, "after")
+    is_first = "until" not in form
+    existing = Filter((*criteria.terms, FilterTerm("until", (until,))))
+    matching = _search(context, criteria).select(existing, after=after, limit=None if is_first else limit).criteria
     total = _number(context.request, "total")
-    if "until" not in form:
+    if is_first:
         total = manager.count(matching)
         if _number(context.request, "count") != total:
             raise CommandRefused(
@@ -248,9 +253,7 @@ def process_batch(context: RequestContext) -> Page:
                 "to confirm",
                 field="count",
             )
-    previous = {name: _number(context.request, name) for name in ("done", "not_done")}
-    limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
-    batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)
+    batch = manager.page(matching, after=after, limit=limit)
     outcomes = _apply(context, operation, [record.id for record in batch], actor) if batch else []
     failures = [outcome for outcome in outcomes if not outcome.done]
     progress = {
