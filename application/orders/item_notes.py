@@ -9,6 +9,6 @@ from orderwright.domain.process.custom_steps.progress import tasks
 
 def item_notes(view: OrderView, keys: Decryptor) -> dict[str, str]:
     """Return the note of each hold and the reason of each refused custom step, by the key of its item."""
-    notes = {hold.item_key: keys.decrypt_note(hold.note) for hold in view.order.holds.values()}
+    notes = {hold.item_key: keys.decrypt_note(hold.note) for hold in view.order.holds.values() if hold.has_typed_note}
     notes |= {item_key(task): step_reason(view, task, keys) for task in tasks(view) if task.run.status == "refused"}
     return {key: note for key, note in notes.items() if note}

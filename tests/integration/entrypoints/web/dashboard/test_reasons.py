@@ -4,14 +4,19 @@ import json
 import re
 import shlex
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright import Client, CommandRefused, commands
+from orderwright.application.dead_letters import search
+from orderwright.application.orders.business_rules import HoldRule
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard import dead_letters
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.corpus import document
 from tests.kit.postgres.projections import catch_up
@@ -209,3 +214,29 @@ def test_each_hold_shows_its_note_to_those_who_may_see_it(database, client, sign
     operator.submit("/release/o1?hold=OTHER-2", "/release/")
     text = operator.page("/order/o1").text.partition("Comments and notes")[0]
     assert [note for note in notes if note in text] == notes[:1]
+
+
+def hold_every_order(_order):
+    return "needs an export license"
+
+
+def test_the_reason_of_a_business_rule_is_not_repeated_as_a_note(shop, admin, database):
+    shop.policy = replace(shop.policy, hold_rule=HoldRule(f"{__name__}:hold_every_order"))
+    shop.place("o1")
+    drive(shop, lambda: shop.view("o1").order.holds, shop.worker())
+    catch_up(database)
+    for path in ("/attention?reveal=1", "/release/o1?reveal=1"):
+        assert admin.page(path).text.count("needs an export license") == 1
+    assert "Show the notes" not in admin.page("/release/o1").text
+
+
+def test_a_later_batch_of_a_bulk_action_decrypts_only_the_errors_that_it_needs(failures, shop, admin, monkeypatch):
+    monkeypatch.setattr(dead_letters, "FIRST_BATCH_SIZE", 1)
+    monkeypatch.setattr(search, "PAGE_SIZE", 1)
+    first = admin.confirm(apply_filter(admin, "reason~poison"), operation="discard", note="tests", count="3")
+    decrypted = Mock(wraps=search._decrypted)
+    monkeypatch.setattr(search, "_decrypted", decrypted)
+    form, fields = ParsedPage(first.text).forms[-2]
+    admin.post(form["action"], fields)
+    assert shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'") == [(3,)]
+    assert decrypted.call_count == 1
