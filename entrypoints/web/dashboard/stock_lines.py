@@ -259,9 +259,14 @@ class StockLines:
         return [str(doubt) for doubt in doubts if doubt]
 
     def _digest(self, lines: Sequence[Line]) -> str:
-        """Leave out the stock on hand, so that a parcel that ships during the review does not require another one."""
+        """Leave out the stock on hand, so that a parcel that ships during the review does not require another one.
+
+        A count's note states that stock. A receipt's note says, for example, that the units are no longer expected.
+        """
         changes = [
-            (line.sku, line.units, line.change, line.losing_orders) for line in lines if line.state is not State.SKIPPED
+            (line.sku, line.units, line.change, line.losing_orders, "" if self.is_count else line.note)
+            for line in lines
+            if line.state is not State.SKIPPED
         ]
         return sha256(ascii((self.subject, self.action, changes, self._doubts(lines))).encode()).hexdigest()
 

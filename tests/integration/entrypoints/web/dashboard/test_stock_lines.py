@@ -359,6 +359,18 @@ def test_the_rest_of_a_delivery_is_received_once_from_the_incoming_list(shop, da
         assert [(stock.on_hand, dict(stock.incoming)) for stock in stocks] == [(10, {}), (1, {})]
 
 
+def test_the_rest_of_a_delivery_needs_another_review_if_someone_else_has_received_it(shop, database, staff):
+    shop.handler.execute(c.ExpectStock("south", "cup", 10, delivery="D1", date=datetime.now(UTC).date()), actor="test")
+    shop.handler.execute(c.ReceiveStock("south", "cup", 5, delivery="D1"), actor="test")
+    catch_up(database)
+    preview = review_whole_delivery(staff)
+    shop.handler.execute(c.ReceiveStock("south", "cup", 5, delivery="D1", part="N2"), actor="test")
+    changed = staff.confirm(preview)
+    assert (changed.status_code, shop.stock("cup", "south").on_hand) == (409, 10)
+    assert "not among the outstanding units" in text(changed)
+    assert staff.confirm(changed).status_code == 303
+
+
 @pytest.mark.parametrize(
     ("action", "fields", "level"),
     [
