@@ -61,7 +61,7 @@ class AcceptShopLines(OrderCommand):
         if edit.revision != goods_revision(view):
             raise OrderChanged("the order has changed since the shop was read; review it again after the next read")
         draft = Draft(view, last_read, context)
-        refusal = apply_edit(draft, edit, self._payer(view))
+        refusal = apply_edit(draft, edit, self.payer(view))
         if refusal:
             raise refusal
         draft.agree(LINES)
@@ -72,7 +72,7 @@ class AcceptShopLines(OrderCommand):
     def effect(self, change: Transition) -> Effect:
         edit = self._edit(change.before)
         assert edit is not None  # noqa: S101 - `decide` has found it
-        return EditOrder(self.order_id, **edit_arguments(edit, self._payer(change.before))).effect(change)
+        return EditOrder(self.order_id, **edit_arguments(edit, self.payer(change.before))).effect(change)
 
     def notice(self, after: OrderView) -> str:
         edit = after.order.editing
@@ -87,5 +87,6 @@ class AcceptShopLines(OrderCommand):
         conflict = open_conflicts(view).get(self.item)
         return conflict.edit if conflict else None
 
-    def _payer(self, view: OrderView) -> str:
+    def payer(self, view: OrderView) -> str:
+        """Return the name under which the difference is recorded as paid, or an empty string if it is waived."""
         return view.placed.shop if self.difference is Difference.PAID else ""

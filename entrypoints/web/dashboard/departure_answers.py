@@ -10,7 +10,7 @@ from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.shops.changes import goods_in_question
-from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
+from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm, unit_texts
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
@@ -55,6 +55,8 @@ def _preview(context: RequestContext, selected: Sequence[str], *, have_left: boo
         else:
             commands.append(command)
             effects.append(result.effect)
+            if units := unit_texts(result.effect.units):
+                details.append(f"Order {order_id}: {', '.join(units)}.")
     count = format_count(len(commands), "order")
     return Preview(
         summary=f"Record the goods of {count} as shipped" if have_left else f"Release {count} for shipping",

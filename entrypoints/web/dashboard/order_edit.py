@@ -132,7 +132,15 @@ def _units(request: Request, name: str) -> int:
 
 
 def _explain(command: EditOrder, effect: Effect, *, sends_email: bool) -> Iterator[tuple[str, str]]:
-    """State only what the edit changes."""
+    yield from explain_edit(effect, paid_by=command.paid_by)
+    if command.notify:
+        yield "Email", "The customer gets an email." if sends_email else "The customer gets no email."
+    elif command.notify is None and sends_email:
+        yield "Email", "The customer gets an email if the amount to pay changes."
+
+
+def explain_edit(effect: Effect, *, paid_by: str | None) -> Iterator[tuple[str, str]]:
+    """Return the sections of an edit's review, which state only what the edit changes."""
     assert effect.total is not None  # noqa: S101 - every edit has one
     for text in unit_texts(effect.units):
         yield "Remove", text
@@ -140,23 +148,19 @@ def _explain(command: EditOrder, effect: Effect, *, sends_email: bool) -> Iterat
         yield "Add", f"{line.quantity} {TIMES} {line.sku} for {money(line.amount, effect.total.currency)}"
     for text in unit_texts(effect.out_of_stock):
         yield "Out of stock", text
-    for text in _money(command, effect):
+    for text in _money(effect, paid_by):
         yield "Payment", text
     keeps_goods = sorted((u.sku, u.quantity) for u in effect.units) == sorted((u.sku, u.quantity) for u in effect.added)
     for number in effect.changed_parcels:
         yield f"Parcel {number}", "Its contents change, so do not use a label that you printed for it."
     if effect.added and not effect.changed_parcels and not keeps_goods:
         yield "Parcel", "The new units join a waiting parcel where they can, which then gets a new label."
-    if command.notify:
-        yield "Email", "The customer gets an email." if sends_email else "The customer gets no email."
-    elif command.notify is None and sends_email:
-        yield "Email", "The customer gets an email if the amount to pay changes."
 
 
-def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
+def _money(effect: Effect, paid_by: str | None) -> Iterator[str]:
     for amount, text in (
         (effect.surcharge, "is charged to the payment token. If that fails, the order stays as it is"),
-        (effect.settled, f"is recorded as paid by {command.paid_by}" if command.paid_by else "is paid with the rest"),
+        (effect.settled, f"is recorded as paid by {paid_by}" if paid_by else "is paid with the rest"),
         (effect.released, "of the authorization is released"),
         (effect.refunded, f"is refunded {effect.refund_condition}".strip()),
         (effect.owed, "is owed to the customer. The order then says who repays it"),

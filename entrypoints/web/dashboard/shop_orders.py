@@ -13,9 +13,10 @@ from orderwright.domain.process.shops.changes import (
     open_conflicts,
 )
 from orderwright.domain.stored_text import stored_text
-from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
+from orderwright.entrypoints.web.dashboard.order_edit import explain_edit
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 
@@ -40,7 +41,9 @@ def accept(context: RequestContext, order_id: str) -> ViewResult:
     """Give the order the shop's lines."""
     difference = choice(context.request, "difference", Difference)
     command = AcceptShopLines(order_id, item=context.request.form.get("item", ""), difference=difference)
-    return run_command(context, command, Redirect("The shop's items are accepted.", "order", {"order_id": order_id}))
+    done = Redirect("The shop's items are accepted.", "order", {"order_id": order_id})
+    explain = partial(explain_edit, paid_by=command.payer(context.order_view(order_id)))
+    return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain)
 
 
 def goods_left_form(name: str, context: RequestContext, order_id: str) -> Page:

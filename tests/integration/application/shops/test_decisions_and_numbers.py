@@ -62,7 +62,11 @@ def test_staff_accept_a_higher_total_and_the_forms_send_them_to_the_shop(connect
         assert f"/open-in-shop/{in_dashboard}" in page.links
 
     assert staff.submit(form, "/accept-shop-lines", difference="").status_code != 303
-    assert "The order ships 1" in staff.follow(staff.submit(form, "/accept-shop-lines", difference="waived"))
+    paid, waived = (staff.review(form, "/accept-shop-lines", difference=answer) for answer in ("paid", "waived"))
+    assert "new total of €14.85" in paid.text
+    assert "€4.96 is recorded as paid" in paid.text
+    assert "new total of €9.89" in waived.text
+    assert "The order ships 1" in staff.follow(staff.confirm(waived))
     accept = MANUAL.span("orderwright shops accept").replace("ORDER", in_cli).replace("ITEM", "conflict-1")
     for _ in range(2):
         run(shop, f"{accept} --key once")
@@ -254,6 +258,8 @@ def test_staff_answer_for_several_orders_at_once(connect):
     staff = browser(shop)
     form = "/departure-answers"
     assert form in staff.page("/attention").links
+    review = staff.review(form, form, have_left="yes", **{f"order:{orders[0]}": "on"})
+    assert f"Order {orders[0]}: 1 \N{MULTIPLICATION SIGN} TEA" in review.text
     for have_left, selected in (("yes", orders[:2]), ("no", orders[2:3])):
         response = staff.submit(form, form, have_left=have_left, **{f"order:{order}": "on" for order in selected})
         assert f"for {len(selected)} of {len(selected)}" in staff.follow(response)
