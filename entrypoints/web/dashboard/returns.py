@@ -183,19 +183,18 @@ def receive(context: RequestContext, number: int, order_id: str) -> ViewResult:
     settles = context.request.form.get("resolution", SETTLE_LATER) != SETTLE_LATER
     if settles and not context.has_role(Role.OPERATE):
         raise Forbidden(f"Settling a return requires the operate role. You have the {context.user.role} role.")
-    arrived, damaged = _required_lines(context.request), lines(context.request, "damaged")
+    arrived = _required_lines(context.request)
     command = commands.ReceiveReturn(
         order_id,
         number=number,
         restock=True,
         lines=arrived,
-        damaged=damaged,
+        damaged=lines(context.request, "damaged"),
         warehouse=context.request.form.get("warehouse", ""),
         **_terms(context, order_id),
     )
-    total, written_off = (sum(quantity for _, quantity in units) for units in (arrived, damaged))
+    total = sum(quantity for _, quantity in arrived)
     action = f"Receive {total} unit{'s' if total > 1 else ''}" if command.resolution else "Receive {units}"
-    action += f" ({written_off} written off)" if written_off else ""
     return _confirm(context, command, f"Return {number} is {'settled' if command.resolution else 'received'}.", action)
 
 

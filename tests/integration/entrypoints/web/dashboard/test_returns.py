@@ -38,7 +38,8 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     fields = {"damaged-1": "1", "resolution": "refund"}
     assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
     review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
-    assert "Receive 2 units (1 written off), complete the return of 2 x cup and refund €17.50\n" in text(review)
+    assert "Receive 2 units, complete the return of 2 x cup and refund €17.50\n" in text(review)
+    assert "Goods written off 1" in text(review)
     assert "This restocks 1 unit at MAIN.A fee of €2.50 is withheld." in text(review)
     assert not shop.view("o1").payment.refunds
     assert "€17.50 not yet refunded, after a fee of €2.50" in admin.follow(admin.confirm(review))
