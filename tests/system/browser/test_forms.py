@@ -211,10 +211,12 @@ def test_filtered_parcels_are_selected_and_shipped_with_one_confirmation(shop, u
     assert [shop.ledger("captures", order_id) for order_id in ("BATCH-1", "BATCH-2")] == [[500], [500]]
 
 
-def test_back_after_a_confirmation_shows_the_form(shop, user):
+def test_a_reload_keeps_the_review_and_back_after_its_confirmation_shows_the_form(shop, user):
     shop.process_orders("BACK-1", **TWO_TEAS)
     open_form(user, "BACK-1", "Cancel order or items")
     user.fill("1" + Keys.ENTER, "of 2")
+    user.wait_for_text("This cannot be undone.")
+    user.browser.refresh()
     user.confirm(f"Cancel 1 {TIMES} TEA and release €25.00")
     user.browser.back()
     user.wait_for_text("All unshipped units")

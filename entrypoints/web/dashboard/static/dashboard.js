@@ -71,7 +71,7 @@ async function reloadAfterDownload() {
   const lastDownload = () => document.cookie.match(/orderwright_download=(\w+)/)?.[1];
   const before = lastDownload();
   while (lastDownload() === before) await sleep(DOWNLOAD_POLL_MS);
-  location.reload();
+  if (!document.querySelector("[name=parcel]:checked")) location.reload(); // staff may still ship their selection
 }
 
 // Update the pick list's "select all" checkbox and the count of selected parcels.
@@ -179,8 +179,11 @@ for (const type of ["click", "focusin", "keydown"]) {
     }
   });
 }
-// The browser cannot go back to the response to a POST, so this history entry becomes the page that had the form.
-if ("answersForm" in document.body.dataset && document.referrer.startsWith(`${location.origin}/`)) history.replaceState(null, "", document.referrer);
+// The browser cannot go back to the response to a POST. When the user submits that page, its history entry therefore
+// becomes the page that had the form. Until then, a reload shows the same response.
+if ("answersForm" in document.body.dataset && document.referrer.startsWith(`${location.origin}/`)) {
+  document.addEventListener("submit", () => history.replaceState(null, "", document.referrer));
+}
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);
