@@ -183,6 +183,7 @@ class Order(PublicModel):
     cancel_reason: str | None
     currency: str
     total: int
+    """The price as placed or last edited. Unlike the dashboard's total, it does not fall when units are cancelled."""
     shipping: int
     captured: int
     """What the payment provider has collected, before refunds. Includes a payment that the checkout captured."""
