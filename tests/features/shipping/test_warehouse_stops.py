@@ -305,6 +305,33 @@ def test_a_count_that_the_first_box_explains_needs_no_confirmation_once_the_box_
     assert shop.stock() == (98, 1)
 
 
+def test_a_count_that_takes_units_from_another_order_needs_confirmation_until_the_boxes_are_reported(shop):
+    shop.submit(stock=10)
+    first = box("a", 1, *shop.minutes_later(10))
+    shop.report(boxes=(first,))
+    lines = [{"sku": "cup", "quantity": 7, "amount": 7000}]
+    order = {"order_id": "B", "currency": "EUR", "lines": lines, "total": 7000, "email": "ada@example.com"}
+    order |= {"shipping": 0, "ship_to": ADDRESS, "payment": {"token": "tok_ok"}, "shipping_policy": "cancel-remainder"}
+    shop.warehouse.answers.append(RequestRejected(code="incorrect_address"))  # B is held, and keeps its 7 cups
+    shop.client.submit(order)
+    shop.execute()
+    left_at, counted_at = shop.minutes_later(10, 20)
+    with pytest.raises(ConfirmationRequired):
+        shop.count(7, counted_at)
+    shop.report("shipped", boxes=(first, box("b", 2, left_at)))
+    shop.count(7, counted_at)
+    shop.execute(ChangeAddress("B", address=NEW_ADDRESS.address))
+    assert (shop.stock(), shop.client.get_order("B").lines[0].cancelled) == ((7, 7), 0)
+
+
+def test_a_count_below_the_open_picks_is_refused_as_pending_after_a_box_with_a_time(shop):
+    shop.submit(stock=3)
+    shop.report(boxes=(box("a", 1, *shop.minutes_later(10)),))
+    with pytest.raises(CommandRefused) as refusal:
+        shop.count(1, *shop.minutes_later(10))
+    assert refusal.value.code == "operation_pending"
+
+
 def test_a_count_below_the_open_picks_applies_once_their_boxes_are_reported(shop):
     shop.submit(stock=3)
     left_at, counted_at = shop.minutes_later(10, 20)
