@@ -145,7 +145,7 @@ class CountHistory:
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
-                on_pick_list=self._units_on_pick_list(count, at),
+                on_pick_list=self._units_on_pick_list(count, at, comparison),
                 expected=sorted(stock.incoming),
                 shipped=shipped,
             ),
@@ -196,14 +196,16 @@ class CountHistory:
             )
         return units
 
-    def _units_on_pick_list(self, count: CountStock, at: datetime) -> int:
+    def _units_on_pick_list(self, count: CountStock, at: datetime, comparison: Comparison) -> int:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
         A count that includes the packed parcels still misses one that has left without a report. That causes no doubt
         once a warehouse service has given a departure time for the SKU, because its report then corrects a dated count.
+        The doubt remains if the count takes units from an order, because that order may cancel them before the report.
         """
         stock = self._context.stock[count.stream()]
-        is_corrected_by_reports = count.is_dated() and count.packed_included and stock.has_departure_time
+        is_correctable = count.is_dated() and count.packed_included and stock.has_departure_time
+        is_corrected_by_reports = is_correctable and comparison.on_hand() >= stock.allocated
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):

@@ -36,6 +36,15 @@ REGRESSION_SEEDS = (
     577,  # a price change finishes a custom step, and the units of an earlier edit then join a packed parcel
     2030,
 )
+SERVICE_REGRESSION_SEEDS = (
+    *(48, 91, 143),
+    310,  # a count is below the units in an open pick, because a box is not yet reported
+    397,  # a count precedes the report of a box that has left
+    440,  # a service refuses to cancel a pick of a ship-complete order that lacks units
+    871,  # one transaction records two short picks
+    994,  # a short pick is reported directly after the count that an earlier one asked for
+    1073,  # a service also rejects the corrected address
+)
 
 
 def actions_before(name, actions=ACTIONS):
@@ -248,7 +257,10 @@ def test_the_packer_who_works_from_paper_finds_a_seeded_bug(monkeypatch, owner, 
 
 @pytest.mark.parametrize(
     "seed",
-    [*slow_after(1, range(4)), *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), 48, 91, 143])],
+    [
+        *slow_after(1, range(4)),
+        *(pytest.param(seed, marks=pytest.mark.night) for seed in [*range(4, 30), *SERVICE_REGRESSION_SEEDS]),
+    ],
 )
 def test_the_records_follow_the_reports_of_warehouse_services(seed):
     model, violations = play(seed, SERVICE_ACTIONS)

@@ -56,7 +56,7 @@ def short_picks_are_written_off(evidence: Evidence) -> Findings:
                 units = parcel.by_stream(event.data["units"]) - parcel.by_stream(event.data.get("intact", []))
                 missing += units
                 if event.data["by"] == "warehouse":
-                    reported[event.meta["command_id"]] = units
+                    reported.setdefault(event.meta["command_id"], Counter()).update(units)
     for event in evidence.of_type("StockAdjusted"):
         lost = -min(event.data["quantity"], 0)
         written_off[event.stream] += lost

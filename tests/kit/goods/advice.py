@@ -23,8 +23,9 @@ class Desk(Facts):
         """Follow a stock check of a transfer, or any item of any order. Return False if all items advise waiting."""
         if checks := sorted(self.model.shop.stock_checks()):
             self.model.log.append(f"item: count {checks[0]}")
-            self.model.recount(*checks[0])
+            self.model.count_now(checks[0])
             assert checks[0] not in self.model.shop.stock_checks(), f"advice: a count does not clear {checks[0]}"
+            self.model.work()  # a poll can bring another short pick, which asks for another count
             return True
         for order_id, purchase in self.model.purchases.items():  # the clerk compares Unpaid with the bank statement
             if purchase.unrecorded and 0 < balance(self.view(order_id)).awaited < purchase.unrecorded:
@@ -44,6 +45,9 @@ class Desk(Facts):
         if isinstance(command, c.AdjustStock):
             return model.do(command, may_fail=False)
         purchase = model.purchases[command.order_id]
+        if isinstance(command, c.ChangeAddress):  # a warehouse can also reject the clerk's earlier correction
+            address = c.Address(name="Test Customer", street=f"Street {len(model.log)}", city="Oslo", country="NO")
+            command = replace(command, address=address)
         if isinstance(command, c.ResolveParcel) and not model.box_of(command.order_id, command.parcel).is_lost:
             lacking = self._lacking(command.order_id, command.parcel, command.lines)  # the clerk claims only these
             purchase.claimed += purchase.goods(lacking)

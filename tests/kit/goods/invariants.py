@@ -205,7 +205,8 @@ def _parcels(model, purchase, view):
             yield f"partial: {name} has a part of a bundle"
         if not parcel.created.warehouse and by_sku(parcel.units):
             yield f"download: {name} delivers {dict(by_sku(parcel.units))} as a download"
-        if parcel.picking and purchase.policy is ShippingPolicy.COMPLETE and order.to_plan():
+        can_be_stopped = parcel.picking and not parcel.leaving  # a warehouse service can refuse to cancel a pick
+        if can_be_stopped and purchase.policy is ShippingPolicy.COMPLETE and order.to_plan():
             yield f"incomplete: {name} is on the pick list"
         if model.scans_boxes and not parcel.has_left():
             box = model.box_of(view.order_id, number)

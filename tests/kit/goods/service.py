@@ -9,6 +9,7 @@ from datetime import timedelta
 from random import Random
 
 from orderwright.adapters import PickAccepted, PickStoodDown, RequestRejected, Units
+from orderwright.commands import CountStock
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.values import by_line
 from tests.kit.goods.shop import POLL_INTERVAL, WAREHOUSES
@@ -109,6 +110,22 @@ class ServiceWarehouse(Warehouse):
         if error := self.stock_error(shelf):
             raise ViolationError(f"stock: the records of {shelf} are wrong by {error:+}")
         return self.recount(*shelf)
+
+    def count_now(self, shelf):
+        """A service does not count the boxes that have left, even if Orderwright has yet to learn of them.
+
+        A count below the units in open picks is refused, and is repeated after their reports.
+        """
+        clock = self.shop.store.clock
+        clock.advance(timedelta(seconds=1))
+        count = CountStock(*shelf, self.shelves[shelf], packed_included=True, confirm=True)
+        allocated = self.shop.stock(count.sku, count.warehouse).allocated
+        result = self._execute(count, may_fail=count.quantity < min(allocated, self.on_hand(shelf)))
+        clock.advance(timedelta(milliseconds=1))  # the next box leaves after the count
+        if result is None:
+            self.report()
+            return self.count_now(shelf)
+        return result
 
     def find_parcel(self):
         """The customer also keeps a replacement whose pick the service does not cancel in time."""

@@ -520,12 +520,17 @@ class Warehouse:
         return applies
 
     def recount(self, warehouse, sku):
-        """Count a shelf and its packed parcels, and enter the count at once."""
-        shelf = warehouse, sku
+        result = self.count_now((warehouse, sku))
+        self.work()
+        return result
+
+    def count_now(self, shelf):
+        """Count a shelf and its packed parcels, and enter the count at once. The worker does not run afterward."""
         self.shop.store.clock.advance(timedelta(seconds=1))
         self.last_counted[shelf] = self.shop.store.now()
         self.corrected[shelf] = self.unnoticed[shelf]
-        return self.do(c.CountStock(*shelf, self.on_hand(shelf), packed_included=True, confirm=True), may_fail=False)
+        count = c.CountStock(*shelf, self.on_hand(shelf), packed_included=True, confirm=True)
+        return self._execute(count, may_fail=False)
 
     # --- parcels ---
 
