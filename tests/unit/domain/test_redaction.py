@@ -1,6 +1,5 @@
 """Redaction covers `repr()` and `str()`, and changes no stored value or hash."""
 
-from hashlib import sha256
 from inspect import signature
 
 import msgspec
@@ -15,7 +14,6 @@ from orderwright.entrypoints.web.dashboard.confirmation import Preview
 FIELDS = {"name": "Recipient", "street": "1 Main Street", "city": "Oslo", "country": "NO"}
 ADDRESS = Address(**FIELDS)
 OPTIONAL = "region=None, postal_code=None, company=None, street2=None"
-COMPLETE = f"Address(name='Recipient', street='1 Main Street', city='Oslo', country='NO', {OPTIONAL})"
 
 
 def test_only_the_text_is_redacted():
@@ -44,5 +42,7 @@ def test_the_text_of_an_object_hides_the_redacted_objects_in_it(kind):
 
 
 def test_the_digest_of_a_confirmation_covers_redacted_fields():
-    preview = Preview(summary="move", effect=ADDRESS, apply=print)
-    assert preview.digest == sha256(f"('move', {COMPLETE}, '')".encode()).hexdigest()
+    other = Address(**FIELDS | {"street": "2 Main Street"})
+    digests = [Preview(summary="move", effect=effect, apply=print).digest for effect in (ADDRESS, ADDRESS, other)]
+    assert repr(other) == repr(ADDRESS)
+    assert digests[0] == digests[1] != digests[2]
