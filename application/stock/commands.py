@@ -121,6 +121,10 @@ class ReceiveStock(stock_command.StockQuantityCommand):
         )
 
 
+class ReceiveRest(ReceiveStock):
+    """A receipt whose `part` was generated for all outstanding units. It is refused if their number has changed."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class AdjustStock(stock_command.StockQuantityCommand):
     """Correct the stock on hand: add units that were found, or write off lost units with a negative quantity.
@@ -186,11 +190,15 @@ def _plan_receipt(
     receipt: ReceiveStock, history: TransferHistory, context: stock_command.StockContext
 ) -> stock_command.StockPlan:
     """Plan a supplier's receipt or, if the delivery ID names a transfer, the events that take the units from it."""
+    based_on = {}
+    if isinstance(receipt, ReceiveRest):
+        _require_outstanding(receipt, context)
+        based_on[receipt.stream()] = context.stock.version(receipt.stream())
     transfer = history.find(receipt)
     if transfer is None:
         receive = stocks.Receive(quantity=receipt.quantity, delivery=receipt.delivery, at=context.now)
         notice = _unexpected_units(receipt, context, is_announced=bool(history.announcements))
-        return stock_command.StockPlan([(receipt.stream(), receive)], notice)
+        return stock_command.StockPlan([(receipt.stream(), receive)], notice, based_on)
     quantity = positive(receipt.quantity, "quantity")
     excess = quantity - transfer.unreceived()
     origin = transfer.first.origin
@@ -210,8 +218,20 @@ def _plan_receipt(
         has_notice = excess > 0 and warehouse == origin
         if isinstance(event, stocks.StockCountRequested) and not has_notice:
             notices.append(count_notice(receipt.sku, warehouse))
-    based_on = {stream: history.version(stream) for stream, _ in changes}
+    based_on |= {stream: history.version(stream) for stream, _ in changes}
     return stock_command.StockPlan(changes, join("; ", notices), based_on)
+
+
+def _require_outstanding(rest: ReceiveRest, context: stock_command.StockContext) -> None:
+    incoming = context.stock[rest.stream()].incoming.get(rest.delivery)
+    outstanding = incoming.outstanding if incoming else 0
+    if outstanding != rest.quantity:
+        raise CommandRefused(
+            f"the outstanding quantity of {rest.sku} in delivery {rest.delivery} is now {outstanding}, not "
+            f"{rest.quantity}. Check in the SKU's history whether these units were already received; if they were "
+            "not, enter their delivery note number",
+            field="quantity",
+        )
 
 
 def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext, *, is_announced: bool) -> str:

@@ -13,7 +13,7 @@ from werkzeug.datastructures import ImmutableMultiDict
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.stock_command import StockCommand
 from orderwright.application.projections.query_interface import DeliveryRow, StockRow
-from orderwright.application.stock.commands import AdjustStock, ReceiveStock
+from orderwright.application.stock.commands import AdjustStock, ReceiveRest, ReceiveStock
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
@@ -94,8 +94,10 @@ def receive(context: RequestContext) -> ViewResult:
     rests = dict(parse_qsl(form.get("rests", "")))  # see `rest_parts`
 
     def create(warehouse: str, sku: str, quantity: int) -> ReceiveStock:
-        rest = rests.get(f"{delivery} {sku} {quantity}", "")
-        return ReceiveStock(warehouse, sku, quantity, delivery=delivery, part=part or rest)
+        rest = rests.get(f"{delivery} {sku} {quantity}")
+        if rest and not part:
+            return ReceiveRest(warehouse, sku, quantity, delivery=delivery, part=rest)
+        return ReceiveStock(warehouse, sku, quantity, delivery=delivery, part=part)
 
     if stock_lines.has_lines(context):
         subject = f"Delivery {delivery}, part {part}" if part else f"Delivery {delivery}"

@@ -7,9 +7,11 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.stock_changes import StockAddition
 from orderwright.application.shipping.packing import PackParcel
+from orderwright.application.stock.commands import ReceiveRest
 from orderwright.application.stock.count_batches import CountRun
-from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.values import OrderLine
 from orderwright.domain.variations import Variation
@@ -359,12 +361,45 @@ def test_the_rest_of_a_delivery_is_received_once_from_the_incoming_list(shop, da
         assert [(stock.on_hand, dict(stock.incoming)) for stock in stocks] == [(10, {}), (1, {})]
 
 
-def test_the_rest_of_a_delivery_needs_another_review_if_someone_else_has_received_it(shop, database, staff):
+@pytest.mark.parametrize("further", [2, 6])
+@pytest.mark.parametrize("is_transfer", [True, False])
+def test_an_outdated_rest_of_a_delivery_is_refused(shop, database, staff, is_transfer, further):
+    command = c.ExpectStock("south", "cup", 10, delivery="D1", date=datetime.now(UTC).date())
+    if is_transfer:
+        command = c.TransferStock("north", "cup", 10, destination="south", delivery="D1")
+    shop.handler.execute(command, actor="test")
+    shop.handler.execute(c.ReceiveStock("south", "cup", 4, delivery="D1"), actor="test")
+    catch_up(database)
+    [link] = [link for link in staff.page("/stock/incoming").links if "/receive?" in link and "sku=cup" in link]
+    previews = [staff.confirm(staff.get(link)), review_whole_delivery(staff)]
+    shop.handler.execute(c.ReceiveStock("south", "cup", further, delivery="D1", part="N2"), actor="test")
+    for page in (*previews, staff.get(link)):
+        refused = staff.confirm(page)
+        assert (refused.status_code, shop.stock("cup", "south").on_hand) == (409, 4 + further)
+        assert f"is now {6 - further}, not 6" in text(refused)
+    staff.follow(staff.confirm(staff.confirm(refused, part="N3")))
+    assert shop.stock("cup", "south").on_hand == 10 + further
+
+
+def test_the_rest_of_a_delivery_is_refused_after_a_concurrent_receipt(shop, monkeypatch):
+    shop.handler.execute(c.ExpectStock("north", "cup", 6, delivery="D1", date=datetime.now(UTC).date()), actor="test")
+    book = StockAddition.book
+
+    def book_after_another_receipt(*args, **kwargs):
+        monkeypatch.setattr(StockAddition, "book", book)
+        shop.handler.execute(c.ReceiveStock("north", "cup", 6, delivery="D1", part="N2"), actor="test")
+        return book(*args, **kwargs)
+
+    monkeypatch.setattr(StockAddition, "book", book_after_another_receipt)
+    with pytest.raises(CommandRefused, match="is now 0, not 6"):
+        shop.handler.execute(ReceiveRest("north", "cup", 6, delivery="D1", part="rest of 6"), actor="test")
+
+
+def test_a_whole_delivery_needs_another_review_if_someone_else_has_received_it(shop, database, staff):
     shop.handler.execute(c.ExpectStock("south", "cup", 10, delivery="D1", date=datetime.now(UTC).date()), actor="test")
-    shop.handler.execute(c.ReceiveStock("south", "cup", 5, delivery="D1"), actor="test")
     catch_up(database)
     preview = review_whole_delivery(staff)
-    shop.handler.execute(c.ReceiveStock("south", "cup", 5, delivery="D1", part="N2"), actor="test")
+    shop.handler.execute(c.ReceiveStock("south", "cup", 10, delivery="D1", part="N2"), actor="test")
     changed = staff.confirm(preview)
     assert (changed.status_code, shop.stock("cup", "south").on_hand) == (409, 10)
     assert "not among the outstanding units" in text(changed)
