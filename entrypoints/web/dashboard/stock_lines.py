@@ -161,7 +161,7 @@ class StockLines:
         form = self.context.request.form
         warehouse = form.get("warehouse", "")
         names = ColumnNames(form.get("sku_column", "").strip(), form.get("quantity_column", "").strip())
-        file = pasted_table(text, has_header=any(names))
+        file = pasted_table(text, known=self.context.runtime.queries.products.known, has_header=any(names))
         extra_columns = [NAME] if self.reads_names else []
         table: CountFile | StockTable = StockTable(file, "quantity", extra_columns, warehouse=warehouse, names=names)
         if self.is_count:

@@ -333,6 +333,13 @@ def test_a_backordered_sku_is_known_at_its_first_delivery(shop, database, staff)
     assert shop.stock("lid").on_hand == 4
 
 
+@pytest.mark.parametrize("lines", ["Shirt 42,100", "Shirt 42 100", b"Shirt 42,100\n"])
+def test_a_known_sku_that_ends_in_a_number_needs_no_header(shop, database, staff, lines):
+    shop.handler.execute(c.ReceiveStock("north", "Shirt 42", 5, delivery="D0"), actor="test")
+    catch_up(database)
+    assert "5 → 105" in text(review(staff, "receive", lines, delivery="D1"))
+
+
 def review_whole_delivery(staff):
     [link] = {link for link in staff.page("/stock/incoming").links if "all=1" in link}
     form = staff.get(link)
