@@ -5,6 +5,7 @@ from selenium.webdriver import Keys
 from selenium.webdriver.common.by import By
 
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
+from tests.kit.waiting import await_that
 from tests.kit.web.dashboard_server import WRONG_AMOUNT_AUTHORIZED
 
 pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
@@ -220,3 +221,24 @@ def test_a_reload_keeps_the_review_and_back_after_its_confirmation_shows_the_for
     user.confirm(f"Cancel 1 {TIMES} TEA and release €25.00")
     user.browser.back()
     user.wait_for_text("All unshipped units")
+
+
+def test_a_reload_keeps_the_pasted_lines_of_a_review(user):
+    user.visit("/stock/receive")
+    user.fill("RELOAD-1", "Delivery ID")
+    user.browser.find_element(By.NAME, "lines").send_keys("TEA 7")
+    user.click_button("Review")
+    user.wait_for_text("Add 7 units of 1 SKU")
+    user.browser.refresh()
+    user.click_button("Edit")
+    user.wait_for_text("Or enter many lines")
+    assert user.browser.find_element(By.NAME, "lines").get_attribute("value") == "TEA 7\n"
+
+
+def test_a_reload_keeps_a_filter_that_is_not_in_the_url(user):
+    user.visit("/dead-letters")
+    for text in ("reason~first", "reason~second"):
+        user.fill(text + Keys.ENTER, "Filter")
+        await_that(lambda text=text: f'value="{text}"' in user.browser.page_source)
+        user.browser.refresh()
+        assert user.browser.find_element(By.NAME, "q").get_attribute("value") == text
