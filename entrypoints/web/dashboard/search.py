@@ -29,7 +29,10 @@ def search(context: RequestContext) -> Redirect:
     if found := _exact_match(context, text) or _other_match(context, text):
         return found
     if context.has_role(Role.OPERATE):
-        return _by_email(context, text) if "@" in text else _by_name(context, text)
+        found = _by_email(context, text) if "@" in text else _by_name(context, text)
+        return found or _not_found(
+            "No order ID, tracking number or SKU matches your search, and no customer has this name."
+        )
     if "@" in text:
         return _not_found("Searching by email address requires the operate role.")
     return _not_found("No order ID, tracking number or SKU matches your search.")
@@ -38,6 +41,11 @@ def search(context: RequestContext) -> Redirect:
 def find(context: RequestContext) -> Redirect:
     """Find orders by email address only."""
     return _by_email(context, context.request.form.get("email", "").strip())
+
+
+def find_name(context: RequestContext) -> Redirect:
+    """Find orders by the customer's name only, which can also be a SKU or the beginning of an order ID."""
+    return _by_name(context, context.request.form.get("name", "").strip()) or _not_found("No customer has this name.")
 
 
 def matching_lists(context: RequestContext, text: str) -> dict[str, Redirect]:
@@ -84,9 +92,7 @@ def _other_match(context: RequestContext, text: str) -> Redirect | None:
             return Redirect("", "orders", {"number": matches.term})
         return Redirect("", "order", {"order_id": decode_id(matches.order_ids[0])})
     if lists and "@" not in text and context.has_role(Role.OPERATE):
-        customers = _by_name(context, text)
-        if "customer" in customers.values:  # the page links to the other lists
-            return replace(customers, values={**customers.values, "also": text})
+        return replace(lists[0], values={**lists[0].values, "term": text})  # the page offers `find_name`
     return lists[0] if lists else None
 
 
@@ -110,12 +116,12 @@ def _by_email(context: RequestContext, email: str) -> Redirect:
     return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
 
 
-def _by_name(context: RequestContext, text: str) -> Redirect:
+def _by_name(context: RequestContext, text: str) -> Redirect | None:
     """Log the search without its text. The result shows names, because staff must tell the matches apart."""
     context.runtime.web_users().log_data_access(context.user.actor, [NAME_SEARCH])
     pseudonyms = context.runtime.queries.orders.customers_by_name(text[:MAX_TEXT_LENGTH], MAX_PSEUDONYMS + 1)
     if not pseudonyms:
-        return _not_found("No order ID, tracking number or SKU matches your search, and no customer has this name.")
+        return None
     values = {"customer": ",".join(pseudonyms[:MAX_PSEUDONYMS]), "reveal": None if context.shows_personal_data() else 1}
     if len(pseudonyms) > MAX_PSEUDONYMS:
         message = f"Only the newest {MAX_PSEUDONYMS} matching customers are listed. Try the full name or email address."
@@ -131,4 +137,5 @@ ROUTES = (
     Route("/search", "search", Role.LOOK, search, "POST"),
     Route("/search-help", "search_help", Role.LOOK, lambda _context: Page("search.html")),
     Route("/find", "find", Role.OPERATE, find, "POST"),
+    Route("/find-name", "find_name", Role.OPERATE, find_name, "POST"),
 )

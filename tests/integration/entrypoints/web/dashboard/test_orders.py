@@ -313,7 +313,8 @@ def test_order_note_is_escaped(shop: PostgresPipeline, admin: Browser, text: str
 def test_one_search_box_finds_orders_prefixes_and_skus(shop, database, admin):
     shop.place("W-1", "W-12")
     catch_up(database)
-    targets = {" w-1 ": "/order/W-1", "#W-12": "/order/W-12", "W-": "/orders?id_prefix=W-", "cup": "/orders?sku=cup"}
+    targets = {" w-1 ": "/order/W-1", "#W-12": "/order/W-12"}
+    targets |= {"W-": "/orders?id_prefix=W-&term=W-", "cup": "/orders?sku=cup&term=cup"}
     assert {text: admin.post("/search", {"search": text}).headers["Location"] for text in targets} == targets
     assert "No order ID, tracking number or SKU matches" in admin.follow(admin.post("/search", {"search": "x" * 100}))
 

@@ -138,13 +138,20 @@ def test_a_name_finds_its_orders_and_appears_in_no_url_log_or_table(shop, databa
     assert accesses(shop) == before
 
 
-def test_a_surname_that_is_also_a_sku_finds_the_customer_and_offers_the_sku(shop, database, client, sign_in):
+def test_a_surname_that_is_also_a_sku_finds_the_sku_and_offers_the_customers(shop, database, client, sign_in):
     shop.receive("ROSE")
     client.submit(order("o1", "Test Rose"))
+    client.submit(order("o2", "Test Cup", lines=[{"sku": "CUP", "quantity": 1, "amount": 2590}]))
     catch_up(database)
     operator = sign_in("operate")
-    assert found(operator, "Rose") == ["o1"]
-    assert "/stock?sku=ROSE" in operator.page(operator.post("/search", {"search": "Rose"}).location).links
+    lists = [operator.post("/search", {"search": text}).location for text in ("Rose", "Cup")]
+    assert lists == ["/stock?sku=ROSE&term=Rose", "/orders?sku=CUP&term=Cup"]
+    assert not accesses(shop)
+    for path, order_id in zip(lists, ("o1", "o2"), strict=True):
+        customers = operator.page(operator.review(path, "/find-name").location)
+        assert {link for link in customers.links if link.startswith("/order/")} == {f"/order/{order_id}"}
+    assert "orders by name" in str(accesses(shop))
+    assert "No customer has this name" in operator.follow(operator.post("/find-name", {"name": ""}))
     assert sign_in("look").post("/search", {"search": "Rose"}).location == "/stock?sku=ROSE"
 
 
@@ -161,8 +168,8 @@ def test_a_search_for_a_common_name_lists_the_newest_customers_and_says_so(datab
     catch_up(database)
     operator = sign_in("operate", show_personal_data=True)
     assert "Only the newest 2" in operator.follow(operator.post("/search", {"search": "test"}))
-    assert found(operator, "cup") == found(operator, '"cup"') == ["o1", "o2"]
-    assert "/orders?sku=CUP" in operator.page(operator.post("/search", {"search": "cup"}).location).links
+    assert found(operator, "cup") == ["o0", "o1", "o2"]  # the SKU
+    assert found(operator, '"cup"') == ["o1", "o2"]
 
 
 def test_the_name_of_a_new_address_is_found_unless_the_change_was_refused(shop, database, client, sign_in):
