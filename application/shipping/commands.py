@@ -348,7 +348,7 @@ class ReportShortPick(WarehouseReport):
         if parcel.units:
             return f"parcel {number} continues without the missing units"
         discard = "; discard its printed documents" if is_on_paper(parcel) else ""
-        return f"parcel {number} is cancelled because it is empty, and the order waits for other stock{discard}"
+        return f"parcel {number} is cancelled because it is empty{discard}"
 
     def doubts(self, change: Transition, context: CommandContext) -> list[str]:
         [report] = change.find(fulfillments.ShortPicked, self._stream(change.before))

@@ -221,7 +221,7 @@ def test_a_parcel_whose_units_are_all_missing_is_cancelled_and_nothing_is_put_ba
     assert staff.browser.get("/slip/1/o1").status_code == 200
     page = review(staff, "/short/1/o1", **{"line-1": "2"})
     for said in (text(page.text), staff.browser.follow(staff.browser.confirm(page))):
-        assert re.search("is cancelled.*waits for.*stock.*discard", said)
+        assert re.search("is cancelled because it is empty; discard", said)
     steps = staff.browser.page("/warehouse/parcel/1/o1").text
     assert ("Put back" in steps, "Discard" in steps) == (False, True)
 
