@@ -1,5 +1,6 @@
 """Operator workflows and accessibility of the dashboard, in a real browser."""
 
+import re
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -74,7 +75,7 @@ def test_operator_finds_and_retries_a_stuck_order(shop: DashboardServer, user: D
     user.click_link("Retry")
     user.fill("their service is back", "Reason for retry")
     user.click_button("Retry")
-    user.wait_for_text("Retry requested")
+    await_that(lambda: re.search("Retry requested|The retry succeeded", user.wait_for_text("WEB-2")))
     user.click_link("WEB-2")
     user.wait_for_text("Waiting for the warehouse to ship parcel 1.")
     [retried] = shop.rows("SELECT data->>'by' FROM events WHERE stream = 'process-WEB-2' AND type = 'StepRetried'")

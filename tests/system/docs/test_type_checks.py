@@ -180,6 +180,9 @@ def project(tmp_path):
                 (tmp_path / "test_revenue.py").write_text("\n".join(others[1:]), encoding="utf-8")
             (tmp_path / f"{re.sub(r'[^A-Za-z]', '_', name)}.py").write_text(source, encoding="utf-8")
     (tmp_path / "shop.py").write_text("from typing import Any\nerp: Any = None\n")
+    (tmp_path / "depot_sdk.py").write_text(
+        "from typing import Any\nDepot: Any = None\nConflict: Any = None\nSandbox: Any = None\n"
+    )
     (tmp_path / "program.py").write_text(PROGRAM)
     return tmp_path
 
