@@ -265,7 +265,7 @@ report_success() {
     if [ "$old" != "$release" ] && old_release_accepts_database; then
         echo "$old still accepts the database, so going back needs no restore; see docs/operations/upgrade.md#go-back."
     fi
-    echo "Upgraded to $release. Next, do the remaining steps in docs/operations/release-steps.md."
+    echo "Upgraded to $release. Next, do the remaining steps in docs/operations/upgrade.md."
     if $is_waiting; then
         echo "The database was restored or copied, and waits for you. After a restore, run orderwright recover and" \
             "then orderwright resume; see docs/operations/runbook.md#the-database-waits-for-an-operator."

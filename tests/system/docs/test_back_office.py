@@ -348,9 +348,8 @@ def test_attention_items_are_settled_and_dismissed(shop, tmp_path):
     shop.submit("WEB-2005", "#1 it's", "-2")
     [dismiss] = ORDERS.shell_blocks_under("Work through what needs attention")
     _refund, settle = ORDERS.shell_blocks_under("Refund a payment")
-    [in_bulk] = [
-        block for block in Page("docs/reference/older-releases.md").blocks("sh") if "attention dismiss" in block
-    ]
+    in_bulk = r"""orderwright attention list --kind undelivered --json | jq -r '.[] | .order_id, .item' |
+        xargs -r -d '\n' -n 2 orderwright attention dismiss --reason handled --"""
     assert settle.split(" --reason")[0] in " ".join(shop.run("attention list -o table").split())
     shop.run(dismiss + settle)
     assert len(shop.attention()) == 2

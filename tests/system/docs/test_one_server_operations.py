@@ -20,7 +20,6 @@ from tests.system.deploy.one_server import (
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 
 UPGRADE = Page("docs/operations/upgrade.md")
-OLDER_RELEASES = Page("docs/reference/older-releases.md")
 POSTGRES = Page("docs/operations/postgres.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 SETTINGS = "/etc/orderwright/orderwright.toml"
@@ -70,7 +69,9 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         await_response("http://127.0.0.1:9460/metrics", "orderwright_database_up 1")
         await_response("http://127.0.0.1:9461/metrics", "orderwright_heartbeat_age_seconds")
 
-        run_section(sandbox, "Enable the new units", version, OLDER_RELEASES)
+        shell(f"systemctl restart pg_receivewal@{version}-main")
+        shell(f"systemctl start pg_basebackup@{version}-main")
+        shell(f"systemctl start orderwright-trial-restore@{version}-main orderwright-alarm@test")
         [diagnose] = RUNBOOK.shell_blocks_under("Incidents on a single server")
         shell(diagnose.splitlines()[0])  # the other lines need a running systemd
         run_section(sandbox, "Backups", version, RUNBOOK)
@@ -87,6 +88,7 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         shell(PROCESSES.console_commands()[0])
         await_that(lambda: shell("ls /run/orderwright/watch"), lambda: shell("cat /run/log-*watch*"), within_s=60)
 
-        run_section(sandbox, "Switch to one process", version, OLDER_RELEASES)
+        shell("systemctl disable --now orderwright.target")
+        shell("systemctl enable --now orderwright.service")
         await_response("http://127.0.0.1:8080/api/v1/openapi.json", "openapi")
         assert "orderwright@" not in shell("ls /run/units")

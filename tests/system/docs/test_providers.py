@@ -25,7 +25,6 @@ pytestmark = pytest.mark.process
 LABELS, EMAIL, STRIPE = (Page(f"docs/how-to/{name}.md") for name in ("shipping-labels", "email", "stripe"))
 REHEARSAL = Page("docs/how-to/rehearse-without-accounts.md")
 MONITORING = Page("docs/operations/monitoring.md")
-UPGRADE = Page("docs/reference/older-releases.md")
 
 
 def submit(program, number, **changes):
@@ -133,9 +132,9 @@ def test_the_upgrade_finds_and_holds_an_order_that_shares_a_payment(
         await_that(lambda: orders_with(empty_database, "Authorized") == ["A-1", "A-2"], worker.log.read_text)
         worker.stop()
 
-    run(new, UPGRADE.span("migrate up"))
-    report = run(new, f"{UPGRADE.span('reconcile')} --json", code=1)
-    [shared] = [row["order_id"] for row in report.json() if UPGRADE.span("payment of") in row.values()]
+    run(new, "migrate up")
+    report = run(new, "reconcile --json", code=1)
+    [shared] = [row["order_id"] for row in report.json() if "payment of another order" in row.values()]
     run(new, f"orders hold {shared} --reason OTHER")
     run(new, "stock receive MAIN TEA 2 --delivery D-1")
     with new.running("worker"), new.running("relay"):

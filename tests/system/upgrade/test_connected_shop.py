@@ -1,4 +1,4 @@
-"""Follow the upgrade guide's steps for a shop that was connected under release 0.3.0."""
+"""Run the upgrade steps for a shop that was connected under release 0.3.0."""
 
 import json
 import shlex
@@ -7,7 +7,6 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.kit.docs.page import Page
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
@@ -15,7 +14,6 @@ from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
 
 pytestmark = pytest.mark.night
 
-GUIDE = Page("docs/reference/older-releases.md")
 METHOD = "Collect from our workshop"
 
 
@@ -42,7 +40,7 @@ def test_the_check_lists_a_method_to_map_and_a_count_covers_earlier_counter_sale
         run(new, "migrate up")
         order = shop.checkout({"CUP": 1})
         shop.change_shipping_method(order, METHOD)
-        check = GUIDE.span("shops check NAME").replace("NAME", "main --json")
+        check = "shops check main --json"
         assert METHOD in run(new, check).out
         mapped = settings | {"shipping_methods": {METHOD: "pick-up"}}
         new.environment["ORDERWRIGHT_SHOPS"] = json.dumps({"main": mapped})
@@ -80,7 +78,7 @@ def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, sim
 
         run(new, "migrate up")
         assert conflicts() == []
-        sync = GUIDE.span("shops sync NAME").replace("NAME", "main").replace("DATE", f"{datetime.now(UTC):%F}")
+        sync = f"shops sync main --since {datetime.now(UTC):%F}"
         for _ in range(2):
             run(new, sync)
             assert conflicts() == ["amount"]

@@ -6,7 +6,6 @@ from decimal import Decimal
 
 import pytest
 
-from tests.kit.docs.page import Page
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
@@ -109,8 +108,7 @@ def test_a_transfer_that_was_marked_before_the_upgrade_is_reversible_after_a_syn
 
         new.run("migrate up")
         new.run(f"payments reverse {transfer}", code=3)
-        sync = Page("docs/reference/older-releases.md").span("shops sync SHOP --since")
-        new.run(sync.replace("SHOP", "main").replace("DATE", marked_on))
+        new.run(f"shops sync main --since {marked_on}")
         assert receipts(new) == before
         new.run(f"payments reverse {card}", code=3)
         new.run(f"payments reverse {transfer}")

@@ -16,7 +16,7 @@ from tests.system.upgrade.releases import PREVIOUS_RELEASE, STORED_FORMATS, chec
 
 pytestmark = pytest.mark.process
 
-GUIDE = Page("docs/reference/older-releases.md")
+GUIDE = Page("docs/operations/backup.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 FORMATS_WITH_CORRECTION = range(1, 8)
 CONVERT, RESTORE = GUIDE.shell_blocks_under("Older dumps")

@@ -46,7 +46,7 @@ def test_a_pinned_clone_moves_to_the_next_release_and_back_to_main(tmp_path):
     latest = publish(second)
 
     shell(guide.span("git fetch"))
-    shell(pin.replace("COMMIT", shell(guide.span("git show"))))
+    shell(pin.replace("COMMIT", shell(guide.span("git show origin"))))
     assert shell("git rev-parse HEAD") == second
     shell(guide.span("git switch main"))
     assert shell("git pull --quiet; git rev-parse HEAD") == latest

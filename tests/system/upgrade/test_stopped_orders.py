@@ -1,12 +1,11 @@
 """Follow the upgrade step for orders that release 0.5.0 left without a job after it refused their edit."""
 
-from tests.kit.docs.page import Page, run
+from tests.kit.docs.page import run
 from tests.kit.postgres.backups import count_events
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import RELEASE_0_5_0, await_event, checkout_release
 
-GUIDE = Page("docs/reference/older-releases.md")
 LOST_REPLY = {"drop_after": 1.0}
 
 
@@ -38,11 +37,11 @@ def test_rebuilding_the_jobs_resumes_the_stopped_orders_that_are_not_held(empty_
     run(old, "settings unset paused --reason test")
 
     run(new, "migrate up")
-    audit = f"{GUIDE.span('jobs audit')} --json"
+    audit = "jobs audit --json"
     assert [row["order_id"] for row in run(new, audit, code=1).json()] == ["A-1", "A-2"]
     with new.running("worker") as worker:
         run(new, "orders hold A-1")
-        run(new, GUIDE.span("jobs rebuild"))
+        run(new, "jobs rebuild")
         await_event(new, "OrderClosed", "order-A-2")
         worker.stop()
 

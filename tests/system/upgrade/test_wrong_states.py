@@ -1,8 +1,8 @@
-"""Follow the upgrade guide's steps for the orders and transfers that the faults of release 0.3.0 left in a wrong state."""
+"""Run the upgrade steps for the orders and transfers that the faults of release 0.3.0 left in a wrong state."""
 
 import pytest
 
-from tests.kit.docs.page import Page, run
+from tests.kit.docs.page import run
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.stripe import SECRET_KEY
@@ -11,7 +11,6 @@ from tests.system.upgrade.releases import RELEASE_0_3_0, await_event, checkout_r
 
 pytestmark = pytest.mark.night
 
-GUIDE = Page("docs/reference/older-releases.md")
 EVENTS = "SELECT * FROM events ORDER BY position"
 EBOOK = {"sku": "EBOOK", "quantity": 1, "amount": 500, "digital": True}
 
@@ -69,8 +68,8 @@ def test_reconcile_lists_the_wrong_states_and_changes_no_event(empty_database, s
     events = execute(empty_database, EVENTS)
 
     run(new, "migrate up")
-    report = run(new, f"{GUIDE.span('reconcile')} --json", code=1)
-    indexing = run(new, GUIDE.span("orderwright customers index"))
+    report = run(new, "reconcile --json", code=1)
+    indexing = run(new, "orderwright customers index")
 
     assert {row["subject"]: row["kind"] for row in report.json()} == {
         "A-1 line 2": "charged but in no parcel",
@@ -113,6 +112,6 @@ def test_a_payment_sync_lists_a_won_dispute_that_was_lost_on_appeal(
 
     run(new, "migrate up")
     assert items() == []
-    run(new, f"{GUIDE.span('payments sync')} A-1")
+    run(new, "payments sync A-1")
     with new.running("worker"):
         await_that(lambda: items() == ["shortfall-500"], items, within_s=60)

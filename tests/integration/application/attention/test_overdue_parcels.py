@@ -13,7 +13,6 @@ from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, order
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.workers.alerts.scanner import select_alerts
 from tests.integration.entrypoints.cli.shop_operator import Operator
-from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
 from tests.kit.postgres.projections import execute
 from tests.kit.web.browser import Browser
@@ -215,8 +214,7 @@ def test_an_untracked_cash_parcel_is_listed_as_overdue_while_its_job_stays_healt
 
 
 @by_staff
-def test_the_upgrade_step_finds_and_corrects_the_cash_that_the_timer_counted(staff, monkeypatch):
-    guide = Page("docs/reference/older-releases.md")
+def test_staff_correct_the_cash_that_the_timer_of_an_old_release_counted(staff, monkeypatch):
     staff.ship_untracked("A/1", "refunded", "reported", **CASH)
     staff.ship_untracked("card")
     staff.submit("tracked", **CASH)
@@ -230,11 +228,8 @@ def test_the_upgrade_step_finds_and_corrects_the_cash_that_the_timer_counted(sta
     staff.run("parcels refund refunded --problem lost")
     assert staff.listed() == {"refunded": "money_owed"}
 
-    [query] = [block for block in guide.blocks("sql") if "cash_on_delivery" in block]
-    found = execute(staff.database, query)
-    assert found == [("A/1", "1"), ("refunded", "1")]
-    for order_id, parcel in found:
-        staff.run(guide.span("orders parcel ORDER").replace("ORDER 1", f"{order_id} {parcel}"))
+    for order_id in ("A/1", "refunded"):
+        staff.run(f"orders parcel {order_id} 1 lost --correct")
     staff.run("parcels refund A/1")
     assert staff.listed() == {}
     paid = execute(staff.database, "SELECT order_id FROM order_summary_v1 WHERE paid > 0 ORDER BY 1")

@@ -14,9 +14,8 @@ from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEM
 from tests.kit.docs.page import FENCE, Page
 
 PAGE = Page("docs/operations/personal-data.md")
-OLDER_RELEASES = Page("docs/reference/older-releases.md")
 PRUNE = PAGE.span("orderwright customers prune").removeprefix("orderwright ")
-ENCRYPT = OLDER_RELEASES.span("orderwright customers encrypt").removeprefix("orderwright ")
+ENCRYPT = PAGE.span("orderwright customers encrypt").removeprefix("orderwright ")
 
 
 @pytest.fixture
