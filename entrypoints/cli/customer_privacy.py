@@ -231,8 +231,8 @@ def export(
 def prune(cli: Cli, *, dry_run: DryRun = False) -> None:
     """Remove the email links and customer keys that rejected orders left behind. No order loses data.
 
-    Earlier releases stored a key or an email link even for a rejected order, so an address could be linked to another
-    guest with the same order ID. Export and erasure do not follow such a link, but the dashboard's search does.
+    The email link of a rejected order can connect an address to another guest with the same order ID. Export and
+    erasure do not follow such a link, but the dashboard's search does.
     `doctor` checks 1,000 keys, or all keys with --verify-all. No downtime is needed.
     """
     with cli.runtime() as runtime:
@@ -249,7 +249,7 @@ def prune(cli: Cli, *, dry_run: DryRun = False) -> None:
 
 @command(app, "index")
 def index(cli: Cli) -> None:
-    """Make the orders of earlier releases searchable by the customer's name in the dashboard.
+    """Index the customer's name of every stored order, so that the dashboard's search finds it.
 
     New orders are indexed automatically. No downtime is needed. Rerun the command if it is interrupted.
     """
@@ -291,7 +291,7 @@ def rewrap(cli: Cli) -> int:
 
 @command(app, "encrypt")
 def encrypt(cli: Cli) -> int:
-    """Encrypt the orders, notes and dead letters that earlier releases stored in plain text.
+    """Encrypt the orders, notes and dead letters that are stored in plain text.
 
     Run this as the database owner. No downtime is needed. The command rewrites stored events. Database triggers allow
     it to change only personal data fields, and the table `sealings` records who encrypted which events.

@@ -131,7 +131,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
 
     `still authorized there`: Stripe holds money that the order no longer needs.
 
-    `payment of another order`: An earlier release accepted one payment for two orders.
+    `payment of another order`: Two orders have recorded the same payment.
 
     `count`: The --count file differs from the recorded stock. `more promised than there is`: Orders hold more units
     than are on hand.
