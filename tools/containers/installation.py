@@ -12,7 +12,8 @@ from typing import Any
 from tools.containers.engine import shell, wait_until
 from tools.containers.images import ROOT, wheels
 
-MANUAL = (ROOT / "docs/operations/containers.md").read_text(encoding="utf-8")
+PAGES = ("docker-compose.md", "container-backup.md", "container-upgrade.md")
+MANUAL = "\n".join((ROOT / "docs/operations" / page).read_text(encoding="utf-8") for page in PAGES)
 
 
 @dataclass(frozen=True)

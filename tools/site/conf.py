@@ -12,8 +12,16 @@ project = html_title = "Orderwright"
 extensions = ["myst_parser", "repository_pages"]
 root_doc = "README"
 source_suffix = {".md": "markdown"}
-include_patterns = ["*.md", "docs/**", "examples/**/README.md", "tests/README.md"]
-exclude_patterns = [".*", "build", "src", "venv"]  # Sphinx would search these directories for pages
+include_patterns = [
+    "*.md",
+    ".github/extending.md",
+    "benchmarks/README.md",
+    "docs/**",
+    "examples/**/README.md",
+    "tests/README.md",
+]
+# Sphinx would search these directories for pages. The first two patterns omit the hidden ones except `.github`.
+exclude_patterns = [".[!g]*", ".git", "build", "src", "venv"]
 
 myst_heading_anchors = 6
 myst_all_links_external = True  # `repository_pages` resolves and checks the relative links

@@ -19,7 +19,7 @@ from tests.kit.keys import MASTER_KEY_ENV
 from tests.kit.paths import ROOT
 from tests.kit.program import ProcessResult, Program, erasure_log_in
 
-GUIDE = Page("docs/operations/postgres.md")
+GUIDE = Page("docs/operations/postgres-backup.md")
 _binaries = cache(find_binaries)
 TABLES = """
     SELECT schemaname, tablename FROM pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')"""

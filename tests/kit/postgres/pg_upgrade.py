@@ -68,7 +68,7 @@ def pg_upgrade(old: Path, old_binaries: Binaries, new: Path) -> None:
     binaries = find_binaries()
     with running(new, binaries) as server:
         execute(make_conninfo(server.dsn, dbname="postgres"), "DROP DATABASE orderwright")
-    script = Page("docs/operations/postgres.md").shell_blocks_under("Major version upgrade")[0].strip()
+    script = Page("docs/operations/postgres-upgrade.md").shell_blocks_under("Major version upgrade")[0].strip()
     if old_binaries.major < 18 <= binaries.major:
         script = f'pg_checksums --disable --no-sync "$NEW_DATA"\n{script}'
     with tempfile.TemporaryDirectory() as sockets:

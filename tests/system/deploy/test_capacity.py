@@ -11,15 +11,15 @@ from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import base, documents
 
-POSTGRES = Page("docs/operations/postgres.md")
+TABLES = Page("docs/operations/postgres.md").text + Page("docs/operations/database-connections.md").text
 SCALING = Page("docs/operations/scaling.md")
 ROWS = {"worker": "A worker", "dashboard": "The dashboard", "api": "The API"}
 (AUTOSCALER,) = [document["spec"] for document in base() if document["kind"] == "ScaledObject"]
 
 
 def figures(row: str) -> list[int]:
-    """Return the numbers in the row of postgres.md that starts with this text."""
-    (cells,) = re.findall(rf"(?m)^\| {row}[^|]*\|(.*)", POSTGRES.text)
+    """Return the numbers in the row of the manual's tables that starts with this text."""
+    (cells,) = re.findall(rf"(?m)^\| {row}[^|]*\|(.*)", TABLES)
     return [int(number) for number in re.findall(r"\d+", cells)]
 
 
@@ -51,7 +51,9 @@ def test_the_compose_database_fits_all_services_with_the_documented_workers() ->
     (compose,) = documents(ROOT / "docker-compose.yml")
     servers_and_setup = {"postgres", "rabbitmq", "etcd", "simulator", "secrets", "migrate", "logins", "queues"}
     services = dict.fromkeys(compose["services"].keys() - servers_and_setup, 1)
-    services["worker"] = max(map(int, re.findall(r"--scale worker=(\d+)", Page("docs/operations/containers.md").text)))
+    services["worker"] = max(
+        map(int, re.findall(r"--scale worker=(\d+)", Page("docs/operations/docker-compose.md").text))
+    )
     planned = planned_connections(services)
 
     assert planned <= max_connections("docker-compose.yml")

@@ -63,7 +63,7 @@ def test_the_manual_prints_the_generated_logins_with_the_published_ports(tmp_pat
         (tmp_path / name).mkdir()
     script.main()
     fake_docker = 'docker() { if [ "$2" = port ]; then echo "127.0.0.1:4$4"; else cat "writer/${6##*/}"; fi; }\n'
-    commands = [line for line in Page("docs/operations/containers.md").console_commands() if "compose port" in line]
+    commands = [line for line in Page("docs/operations/docker-compose.md").console_commands() if "compose port" in line]
     broker_url, database_url = (run_script(fake_docker + command, tmp_path).stdout for command in commands)
     assert broker_url == f"amqp://orderwright:{(tmp_path / 'owner/broker_password').read_text()}@127.0.0.1:45672//"
     assert database_url.startswith("postgresql://ow_writer:")

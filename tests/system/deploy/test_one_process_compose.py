@@ -65,7 +65,7 @@ def test_the_documented_commands_start_an_installation(tmp_path, empty_database)
         "ORDERWRIGHT_RISK_SERVICE": "none",
     }
     prefix = "$ docker compose run --rm orderwright "
-    installation = Page("docs/operations/containers.md").blocks("console")[0]
+    installation = Page("docs/operations/docker-compose.md").blocks("console")[0]
     commands = [line for line in installation.splitlines() if line.startswith(prefix)]
     assert len(commands) == 3
     for line in commands:

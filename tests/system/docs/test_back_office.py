@@ -22,9 +22,11 @@ from tests.kit.program import order_line
 
 pytestmark = pytest.mark.process
 
-RETURNS, WAREHOUSE, DASHBOARD, ORDERS, PAYING, STOCK = (
-    Page(f"docs/how-to/{name}.md")
-    for name in ("returns", "warehouse", "dashboard", "manage-orders", "ways-to-pay", "stock")
+RETURNS, WAREHOUSE, DASHBOARD, ORDERS, STOCK = (
+    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders", "stock")
+)
+DECLINED, INVOICES, PHONE = (
+    Page(f"docs/how-to/{name}.md") for name in ("declined-payments", "invoices", "phone-orders")
 )
 LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
 
@@ -43,8 +45,8 @@ class DocumentedPipeline:
         pipeline.configure_services(sample_labels=True)
         for line in LINES:
             pipeline.receive_stock(line["sku"], 100)
-        ORDERS.write_files(Path())
-        PAYING.write_files(Path())
+        for page in (ORDERS, INVOICES, PHONE):
+            page.write_files(Path())
 
     def submit(self, *order_ids, deliver=True, **changes):
         for order_id in order_ids:
@@ -379,7 +381,7 @@ def test_an_order_is_corrected_and_refunded(shop):
     Path("token.txt").write_text("tok_new\n", encoding="utf-8")
     for page, start in [
         (ORDERS, "orders change WEB-2003 --ship-to"),
-        (PAYING, "orders change WEB-2003 --payment"),
+        (DECLINED, "orders change WEB-2003 --payment"),
         (ORDERS, "orders parcel"),
     ]:
         shop.shell.run(f"orderwright {page.span(start)}")
@@ -400,11 +402,11 @@ def test_an_order_is_corrected_and_refunded(shop):
 
 
 def test_a_phone_order_is_paid_by_bank_transfer_invoice_or_card(shop):
-    [submit] = PAYING.shell_blocks_under("Enter a phone order")
+    [submit] = PHONE.blocks("sh")
     shop.run(submit)
     order = json.loads(Path("phone-order.json").read_text(encoding="utf-8"))
     del order["settled"]
-    [invoice] = PAYING.shell_blocks_under("Accept payment by bank transfer or invoice")
+    [invoice] = INVOICES.shell_blocks_under("Record a payment")
     assert re.search(r"INVOICE-1 .*24\.80.*24\.80", shop.run(invoice))
     assert not shop.client.list_orders(awaits_payment=True).items
     shop.client.submit(order | {"order_id": "PHONE-2", "payment": {"token": "tok_visa_4242"}})

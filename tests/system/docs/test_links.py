@@ -8,12 +8,13 @@ import pytest
 from tests.kit.paths import ROOT
 
 MANUAL = sorted((ROOT / "docs").rglob("*.md"))
-PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "tests/README.md", *MANUAL]
+FOR_CONTRIBUTORS = [ROOT / name for name in (".github/extending.md", "benchmarks/README.md", "tests/README.md")]
+PAGES = [*sorted(ROOT.glob("*.md")), *FOR_CONTRIBUTORS, *MANUAL]
 LAYERS = ("application", "domain", "entrypoints", "infrastructure", "workers")
 DIRECTORIES = (*LAYERS, "benchmarks", "deploy", "docs", "examples", "migrations", "src", "tests", "tools")
 LINK = re.compile(r"\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)")
 SOURCE_PATH = re.compile(rf"`((?:{'|'.join(DIRECTORIES)})/[\w./@*-]*)(?:`|::)")
-MANUAL_REFERENCE = re.compile(r"(?<!/)\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+MANUAL_REFERENCE = re.compile(r"(?<![/\w])((?:docs|\.github)/[\w/-]+\.md)(?:#([\w-]+))?")
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 

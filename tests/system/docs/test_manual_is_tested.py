@@ -17,7 +17,7 @@ EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 # When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
 TESTED = {
     "README.md": (7, "system/docs/test_readme.py", "system/docs/test_containers.py"),
-    "docs/design/extending.md": (1, "system/upgrade/test_newer_schema.py"),
+    ".github/extending.md": (1, "system/upgrade/test_newer_schema.py"),
     "docs/failure-tutorial.md": (20, "system/docs/test_failure_tutorial.py"),
     "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
     "docs/how-to/connect-a-shop.md": (
@@ -32,10 +32,12 @@ TESTED = {
     "docs/how-to/external-services.md": (2, "system/docs/test_incoming_webhooks.py"),
     "docs/how-to/http-api.md": (2, "system/docs/test_development_server.py", "system/docs/test_type_checks.py"),
     "docs/how-to/import-shop-exports.md": (1, "system/docs/test_shop_examples.py"),
+    "docs/how-to/invoices.md": (1, "system/docs/test_back_office.py"),
     "docs/how-to/logging.md": (1, "system/applications/sentry_events.py"),
     "docs/how-to/manage-orders.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
     "docs/how-to/own-storefront.md": (3, "system/docs/test_own_storefront.py"),
+    "docs/how-to/phone-orders.md": (1, "system/docs/test_back_office.py"),
     "docs/how-to/python-client.md": (
         8,
         "system/docs/test_python_client.py",
@@ -64,7 +66,6 @@ TESTED = {
     ),
     "docs/how-to/warehouse.md": (4, "system/docs/test_back_office.py", "system/docs/test_development_server.py"),
     "docs/how-to/warehouse-service.md": (4, "system/docs/test_warehouse_service.py"),
-    "docs/how-to/ways-to-pay.md": (2, "system/docs/test_back_office.py"),
     "docs/operations/backup.md": (
         8,
         "system/upgrade/test_older_dumps.py",
@@ -87,10 +88,16 @@ TESTED = {
         "faults/drill/postgres.py",
         "system/docs/test_etcd.py",
     ),
-    "docs/operations/containers.md": (
-        16,
+    "docs/operations/container-backup.md": (9, "system/docs/test_containers.py"),
+    "docs/operations/container-upgrade.md": (2, "system/docs/test_containers.py"),
+    "docs/operations/kubernetes.md": (
+        2,
         "system/docs/test_containers.py",
         "system/deploy/test_kubernetes_installation.py",
+    ),
+    "docs/operations/docker-compose.md": (
+        3,
+        "system/docs/test_containers.py",
         "system/deploy/test_compose_shop.py",
         "system/deploy/test_one_process_compose.py",
     ),
@@ -104,12 +111,10 @@ TESTED = {
         "system/docs/test_how_to_guides.py",
     ),
     "docs/operations/personal-data.md": (7, "integration/application/privacy/test_manual.py"),
-    "docs/operations/postgres.md": (
-        14,
-        "system/docs/test_postgres.py",
-        "system/docs/test_how_to_guides.py",
-        "system/postgres/test_backup_guide.py",
-    ),
+    "docs/operations/postgres.md": (2, "system/docs/test_postgres.py", "system/docs/test_how_to_guides.py"),
+    "docs/operations/database-roles.md": (2, "system/docs/test_postgres.py"),
+    "docs/operations/postgres-backup.md": (7, "system/postgres/test_backup_guide.py"),
+    "docs/operations/postgres-upgrade.md": (3, "system/docs/test_postgres.py", "kit/postgres/pg_upgrade.py"),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (
         8,
@@ -126,6 +131,8 @@ TESTED = {
     "docs/tutorial.md": (5, "system/docs/test_readme.py"),
     "examples/oscar_shop/README.md": (1, "system/docs/test_shop_examples.py"),
 }
+NEEDS_DOCKER = {"docker compose": "needs a container engine; `make containers` runs these commands"}
+NEEDS_KUBERNETES = {"kubectl": "needs a Kubernetes cluster"}
 # For each page: a part of each block or line that no test takes from the page, and the reason.
 NOT_RUN = {
     "README.md": {
@@ -136,10 +143,10 @@ NOT_RUN = {
     "docs/operations/cluster.md": {
         "pip install 'patroni": "needs a package index, like the apt and venv commands before it",
     },
-    "docs/operations/containers.md": {
-        "docker compose": "needs a container engine; `make containers` runs these commands",
-        "kubectl": "needs a Kubernetes cluster",
-    },
+    "docs/operations/container-backup.md": NEEDS_DOCKER | NEEDS_KUBERNETES,
+    "docs/operations/container-upgrade.md": NEEDS_DOCKER,
+    "docs/operations/docker-compose.md": NEEDS_DOCKER,
+    "docs/operations/kubernetes.md": NEEDS_KUBERNETES,
     "docs/operations/runbook.md": {
         "systemctl --failed": "needs a running systemd",
         "journalctl --unit 'orderwright*'": "needs a running systemd",

@@ -20,7 +20,7 @@ from tests.system.deploy.one_server import (
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 
 UPGRADE = Page("docs/operations/upgrade.md")
-POSTGRES = Page("docs/operations/postgres.md")
+ROLES = Page("docs/operations/database-roles.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 SETTINGS = "/etc/orderwright/orderwright.toml"
 
@@ -44,8 +44,8 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         version = install_separate_processes(sandbox)
         submit(sandbox, range(1))
 
-        shell("sudo -u postgres psql --set ON_ERROR_STOP=1", stdin=POSTGRES.span("CREATE ROLE"))
-        shell(POSTGRES.span("sudo usermod"))
+        shell("sudo -u postgres psql --set ON_ERROR_STOP=1", stdin=ROLES.span("CREATE ROLE"))
+        shell(ROLES.span("sudo usermod"))
         application = "import sys; from orderwright import Client; Client.connect().submit(sys.stdin.read())"
         shell(
             f"sudo -u www-data env ORDERWRIGHT_CONFIG={SETTINGS} {sys.executable} -c '{application}'",

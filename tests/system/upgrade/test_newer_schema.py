@@ -27,7 +27,7 @@ ADD_INDEX = "CREATE INDEX later_index ON order_summary_v1 (currency, total);"
 ADD_COLUMNS = "".join(f"ALTER TABLE {table} ADD COLUMN later_column text;" for table in expected_tables())
 ADD_TABLE = "CREATE TABLE later_table (id serial PRIMARY KEY); INSERT INTO later_table DEFAULT VALUES;"
 END = "SELECT end_older_processes();"
-[END_BEFORE] = [block for block in Page("docs/design/extending.md").blocks("sql") if "of_this_release" in block]
+[END_BEFORE] = [block for block in Page(".github/extending.md").blocks("sql") if "of_this_release" in block]
 PRIVILEGES = """SELECT grantee::regrole::text, relname, privilege_type FROM pg_class, aclexplode(relacl)
     WHERE grantee NOT IN (0, relowner) AND relnamespace = 'public'::regnamespace"""
 

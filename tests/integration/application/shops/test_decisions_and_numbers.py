@@ -317,7 +317,7 @@ def test_the_manuals_reversal_keeps_the_real_payment_when_staff_repeat_it(connec
     order = shop.fake.checkout({"TEA": 1}, paid=False)
     shop.fake.pay(order)
     shop.settle()
-    reverse = Page("docs/how-to/ways-to-pay.md").span("payments reverse ORDER --number").replace("ORDER", order)
+    reverse = Page("docs/how-to/reverse-a-payment.md").span("payments reverse ORDER --number").replace("ORDER", order)
     assert json.loads(run(shop, f"{reverse} --json").splitlines()[0])["status"] == "applied"
     shop.execute(c.CollectPayment, order, how="elsewhere", amount=989)
     assert json.loads(run(shop, f"{reverse} --json").splitlines()[0])["status"] == "no_change"

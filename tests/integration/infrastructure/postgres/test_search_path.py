@@ -14,7 +14,7 @@ from tests.kit.docs.page import Page
 from tests.kit.postgres.backups import execute
 from tests.kit.servers import pgbouncer
 
-SUPABASE_URL = Page("docs/operations/postgres.md").span("postgresql://postgres.PROJECT")
+SUPABASE_URL = Page("docs/operations/managed-postgres.md").span("postgresql://postgres.PROJECT")
 SUPABASE_OPTIONS = conninfo_to_dict(SUPABASE_URL)["options"]
 SCHEMAS = "SELECT DISTINCT schemaname FROM pg_tables WHERE schemaname IN ('public', 'orderwright')"
 
