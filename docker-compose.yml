@@ -1,5 +1,5 @@
 # Complete installation: PostgreSQL, RabbitMQ, etcd, simulated external services and all Orderwright roles.
-# Valid for docker-compose 1.29 and for `docker compose`. See docs/operations/containers.md.
+# Valid for docker-compose 1.29 and for `docker compose`. See docs/operations/docker-compose.md.
 #
 #   cp -n deploy/compose/new-installation.env .env   # only before the first start: newer servers, and no etcd
 #   docker compose up --build --detach --scale worker=4

@@ -22,7 +22,7 @@ spec:
       dataDurability: required # block commits if no replica is available
       failoverQuorum: true # promote only a replica that is known to have every commit
     parameters:
-      max_connections: "500" # for deploy/kubernetes with 20 workers; see docs/operations/postgres.md
+      max_connections: "500" # for deploy/kubernetes with 20 workers; see docs/operations/database-connections.md
       max_locks_per_transaction: "256"
       max_wal_size: 2GB
       max_slot_wal_keep_size: 10GB

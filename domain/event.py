@@ -8,7 +8,7 @@ from msgspec import Struct
 class Event(Struct, frozen=True, gc=False):
     """A stored event. The class name and the field names are the stored names: never change them.
 
-    For any other change, follow docs/design/extending.md: older events must stay readable, if need be by an upcaster.
+    For any other change, follow .github/extending.md: older events must stay readable, if need be by an upcaster.
     Free text from a person or a service goes in a field `note: Note`, where decryption and redaction look for it. The
     name encrypts nothing: a command must pass the text through `context.encrypt`, or the text remains after an erasure.
     """

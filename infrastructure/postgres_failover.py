@@ -9,7 +9,7 @@ that is restored on another server does not affect the process.
 This protection is incomplete: a process learns about a failover only when it first connects to the new primary, for
 example because a statement got no response. Until then, the process may still write to the former primary. To prevent
 such writes, operators must either shut down the former primary or use synchronous replication. See
-docs/operations/postgres.md.
+docs/operations/postgres-replicas.md#failover.
 """
 
 import os

@@ -7,7 +7,7 @@ MAX_LISTED = 10
 MAX_LISTED_MIGRATIONS = 3
 RESTORE_ADVICE = (
     "If this database was just restored, the restore was incomplete: restore the backup again into an empty database "
-    "(docs/operations/postgres.md#restore-a-dump)."
+    "(docs/operations/postgres-backup.md#restore-a-dump)."
 )
 NEWER_SCHEMA_ADVICE = (
     "a later migration may have dropped them, so run `orderwright migrate check` with the newer release. "

@@ -56,7 +56,7 @@ KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
 _NO_BANK_DETAILS = (
     "the customer would get no bank details; add them to the text `payment_instructions` in the order's language "
-    "(docs/how-to/ways-to-pay.md)"
+    "(docs/how-to/invoices.md#wait-for-a-transfer)"
 )
 
 

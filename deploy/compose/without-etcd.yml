@@ -1,5 +1,5 @@
 # Removes etcd from the top-level Compose file, so that PostgreSQL holds the leases and live settings.
-# See docs/operations/containers.md. The entries repeat, because Compose 2 ignores `!reset` in a YAML alias.
+# See docs/operations/docker-compose.md. The entries repeat, because Compose 2 ignores `!reset` in a YAML alias.
 
 services:
   etcd: !reset null

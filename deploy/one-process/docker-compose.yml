@@ -1,4 +1,4 @@
-# A small installation: PostgreSQL and `orderwright run`. See docs/operations/containers.md.
+# A small installation: PostgreSQL and `orderwright run`. See docs/operations/docker-compose.md.
 
 services:
   orderwright:
@@ -32,7 +32,7 @@ services:
       options: {max-size: 10m, max-file: "5"}
 
   postgres:
-    image: postgres:18 # the volume works only with this major version; see docs/operations/postgres.md to upgrade
+    image: postgres:18 # the volume works only with this major version; see docs/operations/postgres-upgrade.md to upgrade
     command: [postgres, -c, max_locks_per_transaction=256]
     network_mode: none # clients need the volume `socket`, which replaces a password
     environment:

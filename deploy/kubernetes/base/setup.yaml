@@ -1,4 +1,4 @@
-# Apply migrations and grants. Create the database roles first; see docs/operations/containers.md.
+# Apply migrations and grants. Create the database roles first; see docs/operations/kubernetes.md.
 # Jobs are immutable, so delete them before applying a new version. Rerunning them is safe.
 apiVersion: batch/v1
 kind: Job

@@ -1,6 +1,6 @@
 """Events that record the progress of order processing, for example that a step failed or was retried.
 
-Stored events must stay readable, so never rename a class or a field. For other changes, see docs/design/extending.md.
+Stored events must stay readable, so never rename a class or a field. For other changes, see .github/extending.md.
 """
 
 from datetime import date, datetime

@@ -28,7 +28,7 @@ def test_a_missing_table_is_reported_by_every_command_that_needs_it(program: Pro
         result = program.call("migrate", command)
         assert result.code == 3
         assert "incomplete: missing table dead_letters.\n" in result.err
-        assert "docs/operations/postgres.md#restore-a-dump" in result.err
+        assert "docs/operations/postgres-backup.md#restore-a-dump" in result.err
         assert "up to date" not in result.err
     *_, last = findings(program).values()
     assert (last["check"], last["state"], last["why"]) == ("schema", "fail", "missing table dead_letters")

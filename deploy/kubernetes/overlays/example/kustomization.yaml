@@ -1,4 +1,4 @@
-# Example overlay. It needs your own etcd, unless you apply it through ../without-etcd. See docs/operations/containers.md.
+# Example overlay. It needs your own etcd, unless you apply it through ../without-etcd. See docs/operations/kubernetes.md.
 # First create the Secrets, each from a directory with one file per key:
 #
 #   kubectl create namespace orderwright
