@@ -4,7 +4,6 @@ import json
 import shlex
 import ssl
 import subprocess
-import sys
 from contextlib import closing
 from threading import Barrier
 from unittest import mock
@@ -82,13 +81,13 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
 
 def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, database):
     port = str(reserve_port())
-    _python, *arguments = shlex.split(REHEARSAL.blocks("sh")[0].replace("12111", port))
+    _program, *arguments = shlex.split(REHEARSAL.blocks("sh")[0].replace("12111", port))
     (tmp_path / "stripe").write_text(SECRET_KEY, encoding="utf-8")
     (tmp_path / "orderwright.toml").write_text(STRIPE.blocks("toml")[0].replace("/run/secrets/", ""), encoding="utf-8")
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_STRIPE_URL": f"http://127.0.0.1:{port}"})
     with psycopg.connect(database) as connection:
         assert connection.execute(STRIPE.span("UPDATE installation")).rowcount == 1
-    with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):
+    with Program(tmp_path, {}).running(*arguments):
         await_that(lambda: program.call("reconcile").code == 0, interval_s=0.2)
         assert "test mode" in program.call("doctor", "--all").out
         pay, save = (block.replace("12111", port) for block in REHEARSAL.blocks("sh")[1:])

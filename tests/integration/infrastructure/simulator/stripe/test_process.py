@@ -11,21 +11,24 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from tests.kit.paths import ROOT
+from tests.kit.program import Program
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
-from tests.kit.waiting import await_that
 
 
-def test_server_runs_until_sigterm(tmp_path: Path) -> None:
-    port_file = tmp_path / "port"
-    command = [sys.executable, "-m", "orderwright.infrastructure.simulator.stripe", f"--port-file={port_file}"]
-    with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.DEVNULL) as process:
-        await_that(lambda: port_file.exists() or process.poll() is not None)
-        url = f"http://127.0.0.1:{int(port_file.read_text(encoding='ascii'))}/control"
-        with urlopen(url, timeout=10) as response:
-            assert json.load(response)["fault"] == "none"
-        process.send_signal(signal.SIGTERM)
+def test_server_runs_until_sigterm_and_a_second_one_cannot_use_its_port(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "orderwright", "fake-stripe", "--port"]
+    with subprocess.Popen([*command, "0"], cwd=tmp_path, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            url = process.stderr.readline().split()[-1]
+            with urlopen(f"{url}/control", timeout=10) as response:
+                assert json.load(response)["fault"] == "none"
+            second = Program(tmp_path, {}).call("fake-stripe", "--port", url.rpartition(":")[2])
+            assert second.code != 0
+            assert "--port" in second.err
+        finally:
+            process.send_signal(signal.SIGTERM)
         assert process.wait(20) == 0
+    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize(
