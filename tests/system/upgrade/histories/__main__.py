@@ -27,7 +27,7 @@ SOURCES = (
     Source("goods", ("tests.features.goods",), seeds=3),
     Source("paper", ("tests.features.goods", "--paper"), seeds=2),
     Source("returns", ("pytest", "-q", "-m", "not night", "tests/features/returns", "-k", "random_histories")),
-    Source("shops", (*PYTEST, "tests/integration/application/shops/test_random_histories.py")),
+    Source("shops", (*PYTEST, "tests/integration/application/**/shops/test_random_histories.py")),
     Source("money", (*PYTEST, "tests/features/payments", "-k", MONEY_TESTS)),
     Source("edits", (*PYTEST, "tests/features/edits/test_goods.py")),
     Source("labels", (*PYTEST, "tests/features/goods", "-k", "test_cases or test_edited_orders or test_routine_day")),

@@ -19,7 +19,6 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 import orderwright
-from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.process import Policy, extend, react
 from orderwright.infrastructure.serialization import codec
 
@@ -27,22 +26,24 @@ RENAMED_IN_BALANCE = {"unsent": "gateway_refunds_payable"}
 """The current name of each member of `Balance` that an earlier commit names differently."""
 
 
-def find_function(name):
-    """Import a function of the domain or the application by its name, because its module differs between commits."""
+def find_definition(name):
+    """Import a function or class of the domain or the application by name. Its module differs between commits."""
     package = Path(orderwright.__file__).parent
     files = [path for layer in ("domain", "application") for path in (package / layer).rglob("*.py")]
-    found = [path for path in files if f"\ndef {name}(".encode() in path.read_bytes()]
+    definition = re.compile(rf"\n(def|class) {name}\b".encode())
+    found = [path for path in files if definition.search(path.read_bytes())]
     if len(found) != 1:
-        sys.exit(f"The comparison needs exactly one function named {name}, but {package} has {len(found)}.")
+        sys.exit(f"The comparison needs exactly one definition of {name}, but {package} has {len(found)}.")
     module = ".".join(found[0].relative_to(package.parent).with_suffix("").parts)
     return getattr(import_module(module), name)
 
 
-balance = find_function("balance")
-empty_view = find_function("empty_view")
-order_items = find_function("order_items")
-with_current_dismissals = find_function("with_current_dismissals")
-with_originals = find_function("with_originals")
+RecordedEvent = find_definition("RecordedEvent")
+balance = find_definition("balance")
+empty_view = find_definition("empty_view")
+order_items = find_definition("order_items")
+with_current_dismissals = find_definition("with_current_dismissals")
+with_originals = find_definition("with_originals")
 
 
 def main(output_path, logs_path):

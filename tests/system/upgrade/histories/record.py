@@ -13,12 +13,12 @@ import gzip
 import runpy
 import sys
 from contextlib import suppress
+from pathlib import Path
 from unittest.mock import patch
 
 import msgspec
 import pytest
 
-from orderwright.application.ports.store import Meta
 from orderwright.domain.process import Policy, manager
 from orderwright.domain.streams import order_id_of
 from orderwright.infrastructure.serialization import codec
@@ -33,7 +33,7 @@ def main(path, seeds, command, *arguments):
         recorder = Recorder(output)
         recorder.install()
         if command == "pytest":
-            code = pytest.main(list(arguments), plugins=[recorder])
+            code = pytest.main([_find_file(argument) for argument in arguments], plugins=[recorder])
             # What a commit stores is worth comparing even if one of its own checks fails.
             return 0 if code == pytest.ExitCode.TESTS_FAILED else code
         for seed in range(1, int(seeds) + 1):
@@ -42,6 +42,14 @@ def main(path, seeds, command, *arguments):
             else:
                 _record_module(recorder, [command, *arguments, "--seed", str(seed)])
     return 0
+
+
+def _find_file(argument):
+    """Expand `**`, which stands for the folders that differ between commits."""
+    if "**" not in argument:
+        return argument
+    [path] = Path().glob(argument)
+    return str(path)
 
 
 class Recorder:
@@ -99,7 +107,7 @@ def _record_scenario(recorder, seed):
     log = EventLog(changes, lambda: pipeline.now)
     with changes.atomic():
         for number, (stream, event) in enumerate(pipeline.appended):
-            log.append(stream, event, Meta(command_id=str(number)))
+            log.append(stream, event, codec.Meta(command_id=str(number)))
     recorder.save(f"tests.kit.domain.random_scenarios.run_scenario({seed}, WEIGHTS)")
 
 
