@@ -1,7 +1,6 @@
 """The forms that correct an order's email address and phone number, and send an email again."""
 
 from collections.abc import Mapping
-from functools import partial
 
 from orderwright.application.orders.change_contact import ChangeContact
 from orderwright.application.orders.emails import ResendEmail
@@ -54,7 +53,7 @@ def _current_contact(context: RequestContext, order_id: str) -> dict[str, object
 ROUTES = (
     *refuse_outdated(
         action_routes("/contact/<key:order_id>", "contact", contact, contact_form),
-        version=partial(count_events, ContactChanged),
+        version=lambda context, order_id: count_events(ContactChanged, context, order_id),
         values=_current_contact,
     ),
     Route("/resend/<int:number>/<key:order_id>", "resend", Role.OPERATE, resend, "POST"),

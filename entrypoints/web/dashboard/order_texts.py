@@ -1,7 +1,5 @@
 """The form that changes the personalization of an order's lines, its note and its gift message."""
 
-from functools import partial
-
 from orderwright.application.orders.change_texts import ChangeTexts
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
@@ -66,6 +64,6 @@ def _current_texts(context: RequestContext, order_id: str) -> dict[str, str]:
 
 ROUTES = refuse_outdated(
     action_routes("/texts/<key:order_id>", "texts", change_texts, texts_form),
-    version=partial(count_events, TextsChanged),
+    version=lambda context, order_id: count_events(TextsChanged, context, order_id),
     values=_current_texts,
 )
