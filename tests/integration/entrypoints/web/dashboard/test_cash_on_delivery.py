@@ -104,4 +104,4 @@ def test_the_review_of_a_refused_parcels_refund_names_no_amount_to_pay(shop, adm
     drive(shop, lambda: shop.view("sent").payment.captured, wake_ready_jobs=True)
     review = admin.review("/resolve-parcel/1/sent", "/resolve-parcel/", problem="returned", resolution="refund")
     assert "the refund covers only what was paid in advance" in review.text
-    assert "44.99" not in review.text
+    assert review.text.count("44.99") == review.text.count("from €44.99 to €0.00") == 1  # the cash is no longer due
