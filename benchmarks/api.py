@@ -20,7 +20,7 @@ from benchmarks.preloaded_database import COPY_ORDERS, TEMPLATE_ORDERS
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.submission import order_lines, submitted_per_s
 from orderwright import Accepted, Client
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.keys import MASTER_KEY_ENV
 

@@ -19,12 +19,12 @@ import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _simulator, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
-from orderwright.application.api.context import Context
-from orderwright.application.api.orders import get_order
-from orderwright.application.settings.loader import load
-from orderwright.application.stock.commands import ReceiveStock
-from orderwright.application.stock.incoming_stock import ExpectStock
-from orderwright.application.stock.promises import PromiseQuery
+from orderwright.application.back_office.api.context import Context
+from orderwright.application.back_office.api.orders import get_order
+from orderwright.application.back_office.stock.commands import ReceiveStock
+from orderwright.application.back_office.stock.incoming_stock import ExpectStock
+from orderwright.application.back_office.stock.promises import PromiseQuery
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.entrypoints.bootstrap import Runtime

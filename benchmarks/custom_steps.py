@@ -20,7 +20,7 @@ import psycopg
 
 from benchmarks.flow import Case, Figures, _stock_up, fresh_database, process_orders
 from benchmarks.machine import describe
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.keys import MASTER_KEY_ENV
 

@@ -32,9 +32,9 @@ from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.submission import code_of, customer_name
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.encryption import KeyStore
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime

@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from benchmarks.flow import ADDRESS, TIMEOUT_S, _placed
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import process as processes
 from orderwright.domain.order import RiskAssessed
 from orderwright.domain.personal import CustomerIdentity, Person

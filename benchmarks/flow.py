@@ -24,9 +24,9 @@ from typing import Any, LiteralString
 import psycopg
 
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
-from orderwright.application.ports.encryption import wrap_unencrypted
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.encryption import wrap_unencrypted
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks

@@ -15,9 +15,9 @@ from datetime import datetime
 import psycopg
 
 from benchmarks.flow import ADDRESS, Case, _stop_worker, _worker, fresh_database
-from orderwright.application.ports.encryption import wrap_unencrypted
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.encryption import wrap_unencrypted
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain import process as processes
 from orderwright.domain.order import OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Person

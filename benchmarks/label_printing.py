@@ -19,10 +19,10 @@ from PIL import Image
 
 from benchmarks.commit_comparison import compare, measure
 from benchmarks.flow import TIMEOUT_S, _accept, _order_id
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.diagnostics import logs
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.batch_types import MAX_BATCH, Selection
+from orderwright.application.back_office.shipping.batch_types import MAX_BATCH, Selection
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.concurrency.batches import batches
+from orderwright.application.support.diagnostics import logs
 from orderwright.domain import outside
 from orderwright.domain.shipping import LabelDocument
 from orderwright.entrypoints.bootstrap import Runtime, processes

@@ -10,7 +10,7 @@ from statistics import quantiles
 import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _simulator, _stock_up, _wait_until_done, _worker, fresh_database
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.keys import MASTER_KEY_ENV
 

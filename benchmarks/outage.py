@@ -32,8 +32,8 @@ from typing import Literal
 import psycopg
 
 from benchmarks.flow import LABEL_BYTES, _accept, _order_id, _place, fresh_database
-from orderwright.application.breakers.model import Limits, State, Transition
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.breakers.model import Limits, State, Transition
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database

@@ -7,7 +7,7 @@ from datetime import timedelta
 import psycopg
 
 from benchmarks.flow import SKUS, Case, _stock_up, fresh_database, process_orders
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from tests.kit.keys import MASTER_KEY_ENV

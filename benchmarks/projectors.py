@@ -26,9 +26,9 @@ from psycopg.conninfo import make_conninfo
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from orderwright.application.diagnostics import logs
-from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.pipeline.leases.balancer import PartitionBalancer
+from orderwright.application.pipeline.leases.manager import LeaseManager
+from orderwright.application.support.diagnostics import logs
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector, partition
 from orderwright.workers.projector.projector import Projector

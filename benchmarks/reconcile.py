@@ -12,9 +12,9 @@ from datetime import timedelta
 from benchmarks.flow import fresh_database
 from benchmarks.preloaded_database import add_past_and_today
 from benchmarks.resource_usage import CpuMeter, postmaster_of
-from orderwright.application.feed.reader import LogReader
-from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
-from orderwright.application.reconcile.stock import RecentStockReconciler
+from orderwright.application.back_office.reconcile.payments import PaymentReconciler, RecentOperations
+from orderwright.application.back_office.reconcile.stock import RecentStockReconciler
+from orderwright.application.pipeline.feed.reader import LogReader
 from orderwright.domain.reconciliation.ledgers import COMPLETED, LedgerEntry
 from orderwright.infrastructure.postgres.store import PostgresStore
 

@@ -21,10 +21,10 @@ from benchmarks.flow import SKUS, fresh_database
 from benchmarks.growth import cpu_time
 from benchmarks.preloaded_database import add_past_and_today
 from benchmarks.resource_usage import postmaster_of
-from orderwright.application.files.csv_export import csv_chunks
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import REPORTS, Report
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.period_reports import REPORTS, Report
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.files.csv_export import csv_chunks
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres import migrate
 from tests.kit.keys import MASTER_KEY_ENV

@@ -28,8 +28,8 @@ from benchmarks.fairness import Fairness, check_event_order, measure_fairness
 from benchmarks.flow import LABEL_BYTES, Case, _accept, _order_id, _place, _stop_worker, _worker, fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
-from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.messaging import DEAD_QUEUE
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.messaging.wakeups import QUEUES
 from tests.kit.faults.rabbitmq import pid_of

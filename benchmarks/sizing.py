@@ -23,7 +23,7 @@ from psycopg.conninfo import make_conninfo
 
 from benchmarks.flow import SKUS, Case, _accept, _order_id, _simulator, _worker, fresh_database
 from benchmarks.machine import describe
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.keys import MASTER_KEY_ENV
 

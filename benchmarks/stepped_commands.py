@@ -19,12 +19,12 @@ import psycopg
 from werkzeug.test import Client
 
 from benchmarks.stepped_worker import SteppedWorker
-from orderwright.application.api.operation import BASE_PATH
-from orderwright.application.commands.result import CommandResult
-from orderwright.application.diagnostics import logs
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.batch_shipping import BatchShipper
-from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.application.back_office.api.operation import BASE_PATH
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper
+from orderwright.application.back_office.shipping.shipment_csv import read_shipments
+from orderwright.application.pipeline.commands.result import CommandResult
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.diagnostics import logs
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.api.app import ApiApplication
 from orderwright.infrastructure.postgres import migrate

@@ -18,11 +18,11 @@ from unittest.mock import patch
 import psycopg
 
 import orderwright
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.diagnostics import logs
-from orderwright.application.settings.loader import load
-from orderwright.application.stock.commands import ReceiveStock
-from orderwright.application.submission.parse import parse_order
+from orderwright.application.back_office.stock.commands import ReceiveStock
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.submission.parse import parse_order
+from orderwright.application.support.concurrency.randomness import default_rng
+from orderwright.application.support.diagnostics import logs
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.bootstrap.order_intake import intake

@@ -23,7 +23,7 @@ import psycopg
 from benchmarks import flow
 from benchmarks.flow import _accept_all, _order_id, _stock_up, _wait_until_closed
 from benchmarks.resource_usage import CpuMeter, postmaster_of
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.keys import MASTER_KEY_ENV
 

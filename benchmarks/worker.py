@@ -11,8 +11,8 @@ import sys
 import time
 
 from orderwright import CustomStep, StepOrder, StepResult
-from orderwright.application.diagnostics import logs
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.diagnostics import logs
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from tests.kit.keys import MASTER_KEY_ENV

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import watchfiles
 
-from orderwright.application.import_errors import is_installed
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.import_errors import is_installed
 
 _WAIT_MS = 300
 _ENVIRONMENT_MARKERS = {"pyvenv.cfg", "conda-meta"}

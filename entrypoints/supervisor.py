@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import IO, cast
 
 import orderwright
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.close_on_fork import close_on_fork
-from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.close_on_fork import close_on_fork
+from orderwright.application.support.concurrency.threads import OwnThread
 
 POLL_INTERVAL_S = 0.2
 RECOVERY_INTERVAL_S = 1.0

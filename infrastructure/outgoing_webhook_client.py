@@ -18,8 +18,8 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError, LocationParseError
 from urllib3.util import Url, parse_url
 
-from orderwright.application.concurrency.retry_after import parse_retry_after
-from orderwright.application.ports.outgoing_webhooks import Response
+from orderwright.application.pipeline.ports.outgoing_webhooks import Response
+from orderwright.application.support.concurrency.retry_after import parse_retry_after
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 

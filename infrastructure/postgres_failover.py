@@ -28,9 +28,9 @@ from psycopg import waiting
 from psycopg.abc import PQGen
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.concurrency.close_on_fork import connect_unshared
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.support.concurrency.close_on_fork import connect_unshared
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.infrastructure.postgres_connection_limit import open_within_limit
 from orderwright.infrastructure.postgres_instrumentation import adapt_to_instrumentation
 from orderwright.infrastructure.sockets.socket_deadline import watchdog

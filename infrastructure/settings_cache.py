@@ -12,8 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.settings_store import Revision
+from orderwright.application.pipeline.ports.settings_store import Revision
+from orderwright.application.support.diagnostics.logger import get_logger
 
 log = get_logger()
 

@@ -16,8 +16,8 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from pydantic import SecretStr
 
-from orderwright.application.loopback import is_loopback
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.sqlalchemy_url import to_libpq
 

@@ -27,7 +27,7 @@ fi
 # Old libraries trigger deprecation warnings in their newer dependencies, so these are not errors here.
 # With the lowest Typer, arguments lose their help text; `make test` checks that we declare it.
 "$python" -m pytest -q -p no:cacheprovider -n 2 --dist loadgroup -W default::DeprecationWarning -k "not has_help_text" "$@" \
-    tests/unit/infrastructure/serialization/test_codec.py tests/unit/application/settings/test_startup_settings.py tests/unit/application/diagnostics/test_logs.py tests/unit/application/submission \
+    tests/unit/infrastructure/serialization/test_codec.py tests/unit/application/pipeline/settings/test_startup_settings.py tests/unit/application/support/diagnostics/test_logs.py tests/unit/application/pipeline/submission \
     tests/unit/infrastructure/gateways tests/unit/infrastructure/messaging/test_memory_broker.py tests/integration/infrastructure/postgres/test_pooler.py \
     tests/unit/entrypoints/cli/test_help.py tests/integration/entrypoints/web/dashboard/test_auth.py tests/integration/entrypoints/web/dashboard/test_read_only_pages.py
 

@@ -15,12 +15,12 @@ import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.dead_letters import BODY_LIMIT, RejectedMessage
-from orderwright.application.ports.messaging import Consumer, Inbound
+from orderwright.application.pipeline.ports.dead_letters import BODY_LIMIT, RejectedMessage
+from orderwright.application.pipeline.ports.messaging import Consumer, Inbound
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.diagnostics.failpoints import reach
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
 
 log = get_logger()

@@ -8,15 +8,15 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.polling import PollingLoop
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.feed.subscriptions import lease_name
-from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.leases import LeaseLost, LeaseTaken
-from orderwright.application.shops.connector import ShopConnector, subscription_name
+from orderwright.application.connectors.shops.connector import ShopConnector, subscription_name
+from orderwright.application.pipeline.feed.subscriptions import lease_name
+from orderwright.application.pipeline.leases.manager import LeaseManager
+from orderwright.application.pipeline.ports.leases import LeaseLost, LeaseTaken
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.polling import PollingLoop
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import BreakerOpen, OrderwrightError, RateLimited, StoreUnavailable, Transient
 
 log = get_logger()

@@ -18,7 +18,7 @@ from benchmarks.commit_comparison import count_work
 from benchmarks.deployed import Deployment, Pipeline, deploy
 from benchmarks.peers.job import make_order
 from benchmarks.peers.systems import Workload, start_orderwright, submission
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 AUTHORIZATIONS = "checkout: a file's authorizations that start before its own"

@@ -12,8 +12,8 @@ import os
 import psycopg
 
 from benchmarks.flow import Case, _stock_up, _wait_until_closed, _worker, fresh_database
-from orderwright.application.settings.loader import load
-from orderwright.application.submission.parse import parse_order
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.submission.parse import parse_order
 from orderwright.commands import Collection, CollectPayment
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.order_intake import intake

@@ -8,7 +8,7 @@ import psycopg
 from benchmarks.replay.case_runner import run_case
 from benchmarks.replay.projections import PerOrder, PerOrderWithGet
 from orderwright import Projection
-from orderwright.application.diagnostics import logs
+from orderwright.application.support.diagnostics import logs
 from orderwright.entrypoints.bootstrap.projections import Projections
 
 HANDLED_TYPES = [kind.__name__ for kind in PerOrder.handlers]

@@ -3,7 +3,7 @@
 `infrastructure/postgres/shared_pools.py` has the design note. A role that gains a lasting session must be counted here.
 """
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres.shared_pools import MIN_POOL_SIZE

@@ -11,8 +11,8 @@ declares that the database is no copy. Webhook endpoints are not settings, so th
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from orderwright.application.recovery import gate
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.back_office.recovery import gate
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import providers
 

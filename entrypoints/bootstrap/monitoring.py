@@ -8,11 +8,11 @@ from contextlib import ExitStack, nullcontext
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from orderwright.application.concurrency.once import once
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.engine.telemetry import Telemetry
-from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
+from orderwright.application.pipeline.engine.telemetry import Telemetry
+from orderwright.application.pipeline.settings.startup_settings import Settings, parse_metrics_address
+from orderwright.application.support.concurrency.once import once
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured, OrderwrightError
 from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory
 from orderwright.infrastructure.gateways import providers
@@ -22,8 +22,8 @@ from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 if TYPE_CHECKING:
     from prometheus_client.registry import Collector, CollectorRegistry
 
-    from orderwright.application.intake.accept import TraceSubmissions
-    from orderwright.application.ports.alerts import AlertMailer, DailyStats
+    from orderwright.application.pipeline.intake.accept import TraceSubmissions
+    from orderwright.application.pipeline.ports.alerts import AlertMailer, DailyStats
     from orderwright.infrastructure.monitoring.tracing import OtlpTracer
     from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 

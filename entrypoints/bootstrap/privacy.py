@@ -9,7 +9,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap.storage import Storage
@@ -17,14 +17,14 @@ from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
 from orderwright.infrastructure.serialization import codec
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.decisions import Operator
-    from orderwright.application.privacy.customer_keys import CustomerFinder, EmailLinks
-    from orderwright.application.privacy.customer_orders import OrderReader
-    from orderwright.application.privacy.erasure import Eraser
-    from orderwright.application.privacy.erasure_log import ErasureLog
-    from orderwright.application.privacy.export import Export
-    from orderwright.application.privacy.restored_after_erasure import RepeatedErasures
+    from orderwright.application.back_office.privacy.customer_keys import CustomerFinder, EmailLinks
+    from orderwright.application.back_office.privacy.customer_orders import OrderReader
+    from orderwright.application.back_office.privacy.erasure import Eraser
+    from orderwright.application.back_office.privacy.erasure_log import ErasureLog
+    from orderwright.application.back_office.privacy.export import Export
+    from orderwright.application.back_office.privacy.restored_after_erasure import RepeatedErasures
+    from orderwright.application.pipeline.dead_letters import DeadLetterManager
+    from orderwright.application.pipeline.dead_letters.decisions import Operator
 
 ERASURE_LOG_FILE = "forgotten.jsonl"
 
@@ -40,7 +40,7 @@ class Customers:
 
     def finder(self) -> "CustomerFinder":
         """Create the lookup for customer keys."""
-        from orderwright.application.privacy.customer_keys import CustomerFinder
+        from orderwright.application.back_office.privacy.customer_keys import CustomerFinder
 
         storage = self._storage
         return CustomerFinder(keys=storage.person_keys(), key_store=storage.key_store(), orders=self._orders())
@@ -52,7 +52,7 @@ class Customers:
 
     def erasure_log(self) -> "ErasureLog":
         """Open the erasure log, which is stored outside the database."""
-        from orderwright.application.privacy.erasure_log import ErasureLog
+        from orderwright.application.back_office.privacy.erasure_log import ErasureLog
 
         return ErasureLog(self._erasure_log_path, self._storage.key_store().masters, self._storage.store().now)
 
@@ -77,7 +77,7 @@ class Customers:
 
     def eraser(self, operator: "Operator", *, processes_stopped: bool = False) -> "Eraser":
         """Create an eraser that acts on behalf of `operator`. If no process runs, it need not wait for cached keys."""
-        from orderwright.application.privacy.erasure import Eraser
+        from orderwright.application.back_office.privacy.erasure import Eraser
 
         links = self.email_links(processes_stopped=processes_stopped)
         return Eraser(
@@ -95,7 +95,7 @@ class Customers:
         self, operator: "Operator", *, dry_run: bool = False, processes_stopped: bool = False
     ) -> "RepeatedErasures":
         """Repeat the logged erasures after a restore. Needs no projector, and can be rerun at any time."""
-        from orderwright.application.privacy.restored_after_erasure import repeat_erasures
+        from orderwright.application.back_office.privacy.restored_after_erasure import repeat_erasures
 
         return repeat_erasures(self.eraser(operator, processes_stopped=processes_stopped), dry_run=dry_run)
 
@@ -105,8 +105,8 @@ class Customers:
 
     def email_links(self, *, processes_stopped: bool = False, scan_events: bool = False) -> "EmailLinks":
         """Create the check for email links and keys that no order supports. `scan_events` bypasses the read model."""
-        from orderwright.application.intake.accept import KEY_TTL_S
-        from orderwright.application.privacy.customer_keys import EmailLinks
+        from orderwright.application.back_office.privacy.customer_keys import EmailLinks
+        from orderwright.application.pipeline.intake.accept import KEY_TTL_S
 
         return EmailLinks(
             keys=self._storage.person_keys(),
@@ -117,7 +117,7 @@ class Customers:
 
     def export(self) -> "Export":
         """Create the exporter for subject access requests."""
-        from orderwright.application.privacy.export import Export
+        from orderwright.application.back_office.privacy.export import Export
 
         storage = self._storage
         return Export(orders=self._orders(), dead_letters=storage.dead_letters(), labels=storage.label_documents())
@@ -126,7 +126,7 @@ class Customers:
         self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]
     ) -> tuple[int, bool]:
         """Encrypt legacy plaintext. Return the count and whether any remains. Requires the database owner."""
-        from orderwright.application.privacy.encrypt_legacy_data import LegacyDataEncryptor
+        from orderwright.application.back_office.privacy.encrypt_legacy_data import LegacyDataEncryptor
         from orderwright.infrastructure.postgres.unencrypted_events import UnencryptedEvents
 
         with UnencryptedEvents(self._storage.direct_dsn()) as plaintext:
@@ -147,7 +147,7 @@ class Customers:
 
     def rewrap(self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]) -> int:
         """Rewrap all keys with the current master key and return the number changed."""
-        from orderwright.application.privacy.key_rotation import rewrap_keys
+        from orderwright.application.back_office.privacy.key_rotation import rewrap_keys
 
         store, keys = self._storage.key_store(), self._storage.person_keys()
         return rewrap_keys(
@@ -155,7 +155,7 @@ class Customers:
         )
 
     def _orders(self, *, scan_events: bool = False) -> "OrderReader":
-        from orderwright.application.privacy.customer_orders import OrderReader
+        from orderwright.application.back_office.privacy.customer_orders import OrderReader
 
         store = self._storage.store()
         return OrderReader(

@@ -7,12 +7,12 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Literal
 
-from orderwright.application.breakers.model import Limits
-from orderwright.application.engine.retry import RetryPolicy, RetryTable
-from orderwright.application.orders.business_rules import HoldRule, WarehouseRule, check_rule
-from orderwright.application.settings.development import is_development
-from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.back_office.orders.business_rules import HoldRule, WarehouseRule, check_rule
+from orderwright.application.pipeline.breakers.model import Limits
+from orderwright.application.pipeline.engine.retry import RetryPolicy, RetryTable
+from orderwright.application.pipeline.settings.development import is_development
+from orderwright.application.pipeline.settings.runtime_settings import EffectiveSettings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
@@ -68,7 +68,7 @@ def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
 
 
 def _step_limits(settings: Settings) -> dict[str, ServiceLimit]:
-    from orderwright.application.custom_steps.definition import load_steps
+    from orderwright.application.back_office.custom_steps.definition import load_steps
 
     limits = {}
     for name, step in load_steps(settings.custom_steps).items():

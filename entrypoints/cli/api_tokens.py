@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.application.api.scopes import Scope
+from orderwright.application.back_office.api.scopes import Scope
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 

@@ -11,14 +11,14 @@ from unicodedata import normalize
 
 import typer
 
-from orderwright.application.files.text_files import EXCEL_ENCODINGS, is_text_encoding
-from orderwright.application.time_input import parse_time
+from orderwright.application.support.files.text_files import EXCEL_ENCODINGS, is_text_encoding
+from orderwright.application.support.time_input import parse_time
 from orderwright.domain import id_encoding
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters.decisions import Operator
+    from orderwright.application.pipeline.dead_letters.decisions import Operator
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
@@ -123,7 +123,7 @@ def parse_period(cli: Cli, since: str | None, until: str | None) -> tuple[dateti
 
 def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
     """Parse `--as-of` into an event position or a time. Raises `Usage`."""
-    from orderwright.application.queries.point_in_time import parse_as_of
+    from orderwright.application.pipeline.queries.point_in_time import parse_as_of
 
     with usage_errors():
         return parse_as_of(text, cli.settings.zone, field="--as-of")
@@ -131,7 +131,7 @@ def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
 
 def parse_note(text: str, option: str = "--note") -> str:
     """Validate a note. Raises `Refusal`, naming the option."""
-    from orderwright.application import submission
+    from orderwright.application.pipeline import submission
 
     return submission.parse_note(text, option)
 
@@ -145,6 +145,6 @@ def required_reason(reason: str) -> str:
 
 def current_operator(cli: Cli, reason: str) -> "Operator":
     """Return the current user as an operator with this reason. Raises `Usage` if the reason is empty."""
-    from orderwright.application.dead_letters.decisions import Operator
+    from orderwright.application.pipeline.dead_letters.decisions import Operator
 
     return Operator(by=cli.actor, reason=required_reason(reason))

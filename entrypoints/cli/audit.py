@@ -34,7 +34,7 @@ def export(
 
     The command fails if the projector does not catch up with the event log within `replica_wait_s`.
     """
-    from orderwright.application.queries.audit_log import AuditRecord
+    from orderwright.application.pipeline.queries.audit_log import AuditRecord
 
     first, last = parse_period(cli, since, until)
     cli.has_result = True

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.files.csv_cells import parse_units
+from orderwright.application.support.files.csv_cells import parse_units
 from orderwright.entrypoints.cli.arguments import Encoding, checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import DryRun
 
 if TYPE_CHECKING:
-    from orderwright.application.bundles.models import BundleComponent
+    from orderwright.application.pipeline.bundles.models import BundleComponent
 
 app = group("bundles", "Define the products that are sold under one SKU and shipped as their components.")
 
@@ -56,7 +56,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
 
     A file sets all of its bundles or, after an error, none. Bundles that it does not list remain.
     """
-    from orderwright.application.bundles.csv_file import read_bundles
+    from orderwright.application.pipeline.bundles.csv_file import read_bundles
 
     if file is not None and not (sku or components or weights or names):
         bundles, warnings = read_bundles(file, encoding=encoding)
@@ -82,7 +82,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
 @command(app, "list", data=True)
 def list_bundles(cli: Cli) -> None:
     """List the bundles, with one row per component."""
-    from orderwright.application.api.bundles import to_models
+    from orderwright.application.back_office.api.bundles import to_models
 
     with cli.runtime() as runtime:
         catalog = runtime.bundle_catalog()
@@ -108,7 +108,7 @@ def remove(
 
 
 def _components(components: list[str], weights: list[str], names: list[str]) -> "list[BundleComponent]":
-    from orderwright.application.bundles.models import BundleComponent
+    from orderwright.application.pipeline.bundles.models import BundleComponent
 
     parts = []
     for text in components:

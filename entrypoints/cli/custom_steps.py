@@ -74,7 +74,7 @@ def complete(  # noqa: PLR0913 - one argument per option
     ] = None,
 ) -> int:
     """End the wait of a custom step. The report may arrive before the step starts, or twice."""
-    from orderwright.application.custom_steps.commands import CompleteStep
+    from orderwright.application.back_office.custom_steps.commands import CompleteStep
 
     request = CompleteStep(
         checked_id(order_id), name=name, parcel=parcel, data=_parse_data(data), refused=refused, step_key=step_key
@@ -88,7 +88,7 @@ def add(cli: Cli, target: Target, *, reason: Reason) -> int:
 
     An order's unshipped parcels then wait for the step, even if they are being picked.
     """
-    from orderwright.application.custom_steps.commands import AddStep
+    from orderwright.application.back_office.custom_steps.commands import AddStep
 
     if target.all_matching:
         action = BulkAction(verb="add", participle="added", statuses=("missing",))
@@ -103,7 +103,7 @@ def repeat(cli: Cli, target: Target, *, reason: Reason, parcel: Parcel = None) -
 
     --all-matching selects the status done, and skipped only if you name it.
     """
-    from orderwright.application.custom_steps.commands import RepeatStep
+    from orderwright.application.back_office.custom_steps.commands import RepeatStep
 
     if target.all_matching:
         action = BulkAction(
@@ -121,7 +121,7 @@ def skip(cli: Cli, target: Target, *, reason: Reason, parcel: Parcel = None) -> 
     --all-matching selects the statuses running, waiting, failed and timed_out. It selects refused, planned, undoing and
     undo_failed only if you name them.
     """
-    from orderwright.application.custom_steps.commands import SkipStep
+    from orderwright.application.back_office.custom_steps.commands import SkipStep
 
     if target.all_matching:
         action = BulkAction(
@@ -142,7 +142,7 @@ def retry(cli: Cli, target: Target, *, reason: Reason = "", parcel: Parcel = Non
 
     --all-matching selects the statuses refused and timed_out, and needs --reason.
     """
-    from orderwright.application.custom_steps.commands import RetryStep
+    from orderwright.application.back_office.custom_steps.commands import RetryStep
 
     if target.all_matching:
         action = BulkAction(verb="retry", participle="retried", kind=RetryStep, statuses=("refused", "timed_out"))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.queries.display_formatting import counted
+from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.arguments import current_operator, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
@@ -18,9 +18,9 @@ from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import Yes
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters.decisions import Operator
-    from orderwright.application.privacy.customer_keys import CustomerMatch
-    from orderwright.application.privacy.erasure import Eraser
+    from orderwright.application.back_office.privacy.customer_keys import CustomerMatch
+    from orderwright.application.back_office.privacy.erasure import Eraser
+    from orderwright.application.pipeline.dead_letters.decisions import Operator
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group(
@@ -192,7 +192,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", operator: "Operator", *, dry_run:
 
 
 def _erase_older(cli: Cli, runtime: "Runtime", eraser: "Eraser", days: int, *, dry_run: bool, yes: bool) -> int:
-    from orderwright.application.privacy.erasure import plan_retention
+    from orderwright.application.back_office.privacy.erasure import plan_retention
 
     before = runtime.customers.retention_cutoff(days)
     plan = plan_retention(eraser, before)

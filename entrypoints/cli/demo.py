@@ -106,7 +106,7 @@ def demo(  # noqa: PLR0913 - one argument per option
 
 
 def _read_orders(cli: Cli, path: Path, options: order_file_options.OrderFileOptions) -> list[dict[str, Any]]:
-    from orderwright.application.imports.converted_batch import preview
+    from orderwright.application.connectors.imports.converted_batch import preview
     from orderwright.entrypoints.demo.run import MAX_ORDERS
 
     if not path.is_file():

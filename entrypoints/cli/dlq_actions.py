@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.queries.display_formatting import counted
+from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_inspection import (
@@ -36,8 +36,8 @@ from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
-    from orderwright.application.dead_letters.decisions import Operator
+    from orderwright.application.pipeline.dead_letters import DeadLetterManager, Outcome, RedriveProgress
+    from orderwright.application.pipeline.dead_letters.decisions import Operator
 
 PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]
 MAX_SHOWN = 20
@@ -219,7 +219,7 @@ def parse_rate(rate: str | None) -> float | None:
 
 def _apply_action(cli: Cli, action: _Action, options: BulkOptions) -> int:
     """Apply or preview an action on the selected dead letters, and return the exit code."""
-    from orderwright.application.dead_letters import Redrive
+    from orderwright.application.pipeline.dead_letters import Redrive
 
     if options.dry_run:
         return _preview(cli, action, options)

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.application.ports.projector import RefillPending
-from orderwright.application.queries.display_formatting import counted
-from orderwright.application.queries.job_descriptions import describe_job
+from orderwright.application.pipeline.ports.projector import RefillPending
+from orderwright.application.pipeline.queries.display_formatting import counted
+from orderwright.application.pipeline.queries.job_descriptions import describe_job
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
@@ -23,8 +23,8 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
+    from orderwright.application.pipeline.dead_letters import DeadLetterManager
+    from orderwright.application.pipeline.ports.dead_letters import DeadLetterRecord, Filter
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group(
@@ -169,8 +169,8 @@ def export(
 
 def build_filter(cli: Cli, runtime: "Runtime", terms: list[str] | None, *, discarded: bool = False) -> "Filter":
     """Parse filter terms. Unless they specify a state, match the open dead letters, or the discarded ones."""
-    from orderwright.application.dead_letters.filters import BadFilter, parse_filter
-    from orderwright.application.ports.dead_letters import DeadLetterState
+    from orderwright.application.pipeline.dead_letters.filters import BadFilter, parse_filter
+    from orderwright.application.pipeline.ports.dead_letters import DeadLetterState
 
     state = DeadLetterState.DISCARDED if discarded else DeadLetterState.OPEN
     try:

@@ -29,9 +29,9 @@ def doctor(
     Run it before a restart: it fails for settings that `orderwright run` would refuse. It warns if Orderwright
     has run before and is stopped now, except with the embedded database. Exits with code 1 if a check fails.
     """
-    from orderwright.application.doctor import examine
-    from orderwright.application.doctor.findings import check_title, guarantee_title
-    from orderwright.application.doctor.job_queue import NO_PROCESSES
+    from orderwright.application.back_office.doctor import examine
+    from orderwright.application.back_office.doctor.findings import check_title, guarantee_title
+    from orderwright.application.back_office.doctor.job_queue import NO_PROCESSES
     from orderwright.entrypoints.bootstrap.doctor import doctor_checks
     from orderwright.entrypoints.cli.run_roles import check_startup
 

@@ -24,7 +24,7 @@ def list_subscriptions(cli: Cli) -> None:
     The lag includes events of the types that the subscription filters out. A connected shop has a subscription too,
     which has a consumer only during a pass.
     """
-    from orderwright.application.feed.subscriptions import lease_name
+    from orderwright.application.pipeline.feed.subscriptions import lease_name
 
     with cli.runtime() as runtime:
         subscriptions = runtime.open_feed().subscriptions()
@@ -43,7 +43,7 @@ def skip(
     dry_run: DryRun = False,
 ) -> None:
     """Skip the event on which a subscription's handler fails. The subscriber can keep running."""
-    from orderwright.application.feed.envelope import from_recorded
+    from orderwright.application.pipeline.feed.envelope import from_recorded
 
     with cli.runtime() as runtime:
         mover = runtime.checkpoint_mover(actor=cli.actor, reason=required_reason(reason), dry_run=dry_run)
@@ -85,8 +85,8 @@ def delete(
     yes: Annotated[bool, typer.Option("--yes", help="confirm that the subscription should be deleted")] = False,
 ) -> None:
     """Delete a subscription and its checkpoint. Stop its consumers first."""
-    from orderwright.application.feed.subscriptions import delete_subscription
-    from orderwright.application.shops.connector import subscription_name
+    from orderwright.application.connectors.shops.connector import subscription_name
+    from orderwright.application.pipeline.feed.subscriptions import delete_subscription
 
     with cli.runtime() as runtime:
         cli.log_quietly()

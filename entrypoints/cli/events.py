@@ -16,8 +16,8 @@ from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 
 if TYPE_CHECKING:
-    from orderwright.application.ports.event_feed import FeedPage
-    from orderwright.application.ports.store import RecordedEvent
+    from orderwright.application.pipeline.ports.event_feed import FeedPage
+    from orderwright.application.pipeline.ports.store import RecordedEvent
 
 
 @command(app, "events", data=True)
@@ -51,9 +51,9 @@ def events(  # noqa: PLR0913 - one parameter per option
     --since and --until are inclusive and use the time_zone setting. --follow exits with code 5 if the database becomes
     unreachable.
     """
-    from orderwright.application.feed.envelope import from_recorded
-    from orderwright.application.feed.reader import read_pages, type_names
-    from orderwright.application.ports.event_feed import EventFilter
+    from orderwright.application.pipeline.feed.envelope import from_recorded
+    from orderwright.application.pipeline.feed.reader import read_pages, type_names
+    from orderwright.application.pipeline.ports.event_feed import EventFilter
 
     if follow and cli.output_format == "json":
         raise Usage(
@@ -96,7 +96,7 @@ def _is_stdout_closed() -> bool:
 
 def _print_lines(cli: Cli, events: Iterable["RecordedEvent"]) -> None:
     """Print fixed-width lines. A regular table would buffer rows to measure its columns."""
-    from orderwright.application.feed.envelope import from_recorded
+    from orderwright.application.pipeline.feed.envelope import from_recorded
 
     zone, recorded = cli.settings.zone, None
     for recorded in events:

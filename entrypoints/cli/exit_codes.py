@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from orderwright.application.ports.settings_store import StaleVersion
+from orderwright.application.pipeline.ports.settings_store import StaleVersion
 from orderwright.domain import errors
 
 OK, FAILED, USAGE, REFUSED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 130

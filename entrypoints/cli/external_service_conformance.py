@@ -24,7 +24,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.output import cell
 
 if TYPE_CHECKING:
-    from orderwright.application.conformance import CheckResult
+    from orderwright.application.back_office.conformance import CheckResult
     from orderwright.domain.values import Money
 
 app = group("services", "List the providers in use, test a custom service, or print the API that it must implement.")
@@ -89,10 +89,10 @@ def check(  # noqa: PLR0913 - one parameter per option
     With a Stripe test key, it saves a test card, pays for an order in two parcels, and reports whether the account has
     multicapture.
     """
-    from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
-    from orderwright.application.conformance.carrier import allowed_rates_check
-    from orderwright.application.conformance.check import TEST_ADDRESS
-    from orderwright.application.conformance.payment import CHECKOUT
+    from orderwright.application.back_office.conformance import CHECKS, CheckRunner, run_checks
+    from orderwright.application.back_office.conformance.carrier import allowed_rates_check
+    from orderwright.application.back_office.conformance.check import TEST_ADDRESS
+    from orderwright.application.back_office.conformance.payment import CHECKOUT
 
     if warehouse and (name != "warehouse" or service):
         raise Usage("--warehouse selects a warehouse service from the settings; use `services check warehouse` alone")

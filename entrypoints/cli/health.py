@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.application.diagnostics import heartbeat_probes
+from orderwright.application.support.diagnostics import heartbeat_probes
 from orderwright.entrypoints.cli.app import Command
 from orderwright.entrypoints.cli.command_decorator import group
 

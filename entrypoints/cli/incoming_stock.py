@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.files import csv_cells
-from orderwright.application.stock.stock_csv import DATE, DELIVERY, StockRow, StockTable, merge_rows
-from orderwright.application.time_input import parse_date
+from orderwright.application.back_office.stock.stock_csv import DATE, DELIVERY, StockRow, StockTable, merge_rows
+from orderwright.application.support.concurrency.batches import batches
+from orderwright.application.support.files import csv_cells
+from orderwright.application.support.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock
@@ -25,7 +25,7 @@ from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import KEYLESS_WRITE_OPTIONS, WRITE_OPTIONS, report
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.stock_command import StockCommand
+    from orderwright.application.pipeline.commands.stock_command import StockCommand
     from orderwright.entrypoints.bootstrap import Runtime
 
 COLUMNS = ["delivery", "warehouse", "sku", "quantity", "outstanding", "expected_on", "origin"]
@@ -68,7 +68,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
     With only --delivery and --date, the command moves all outstanding units of a delivery or transfer to that day. A
     file leaves the SKUs that it does not list unchanged, and its columns take precedence over the options.
     """
-    from orderwright.application.stock.incoming_stock import ExpectStock, outstanding_deliveries
+    from orderwright.application.back_office.stock.incoming_stock import ExpectStock, outstanding_deliveries
 
     default = _date(day)
     names = stock.column_names(file, sku_column, quantity_column)
@@ -123,7 +123,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
 
     They are in transit until you run `stock receive` for that warehouse, with the same --delivery.
     """
-    from orderwright.application.stock.incoming_stock import TransferStock
+    from orderwright.application.back_office.stock.incoming_stock import TransferStock
 
     checked_id(delivery, "--delivery")
     stock.checked_warehouse(destination, "TO")
@@ -160,7 +160,7 @@ def cancel_incoming(
     ] = None,
 ) -> int:
     """Record that the outstanding units of a delivery or transfer will not arrive."""
-    from orderwright.application.stock.incoming_stock import CancelIncomingStock, outstanding_deliveries
+    from orderwright.application.back_office.stock.incoming_stock import CancelIncomingStock, outstanding_deliveries
 
     with cli.runtime() as runtime:
         if warehouse and sku:
@@ -201,7 +201,7 @@ def _day(row: StockRow, default: date | None) -> date | None:
 
 
 def _iso_date(row: StockRow) -> str:
-    from orderwright.application.imports.value_parsers import parse_date
+    from orderwright.application.connectors.imports.value_parsers import parse_date
 
     if not (text := row.extra["date"]):
         return ""
@@ -231,7 +231,7 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
 
 def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -> int:
     """Record the commands in batches. If there are several, check them all first, so that a refusal changes nothing."""
-    from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
+    from orderwright.application.pipeline.commands.stock_command import BATCH_SIZE, StockBatch
 
     if cli.yes:
         commands = [replace(each, confirm=True) for each in commands]

@@ -19,7 +19,7 @@ from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, 
 from orderwright.entrypoints.cli.exit_codes import Usage
 
 if TYPE_CHECKING:
-    from orderwright.application.settings.startup_settings import Settings
+    from orderwright.application.pipeline.settings.startup_settings import Settings
 
 Values = dict[str, Any]
 
@@ -92,8 +92,8 @@ def init(
     In a terminal, it asks for the settings that you have not given. Otherwise, pass secrets in the environment, as in
     ORDERWRIGHT_STRIPE_SECRET_KEY_FILE.
     """
-    from orderwright.application.settings.loader import FILE, named_file
-    from orderwright.application.settings.new_settings_file import write_settings
+    from orderwright.application.pipeline.settings.loader import FILE, named_file
+    from orderwright.application.pipeline.settings.new_settings_file import write_settings
     from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 
     path = (named_file(cli.config) or Path(FILE)).absolute()
@@ -181,7 +181,7 @@ def _next_commands(cli: Cli, path: Path, settings: "Settings") -> list[str]:
 
 def _given_values(cli: Cli) -> Values:
     """Return the flags, and those environment variables that set a secret or correspond to a flag."""
-    from orderwright.application.settings.loader import is_secret, load
+    from orderwright.application.pipeline.settings.loader import is_secret, load
 
     settings, origins = load(cli.flags, file=Path(os.devnull))
     values = settings.model_dump(mode="json", include={*cli.flags, *OPTIONS, *GATEWAY_OPTIONS}, exclude_unset=True)
@@ -258,7 +258,7 @@ def _ask_for_addresses(cli: Cli, values: Values) -> Values:
 
 def _ask(name: str, description: str, default: str | None) -> str | None:
     """Return the answer, or None if it is empty. Without a default, the question is repeated until it has an answer."""
-    from orderwright.application.settings.loader import is_secret
+    from orderwright.application.pipeline.settings.loader import is_secret
 
     hint = "; optional" if default == "" else ""
     question = f"{name} ({description}{hint})"
@@ -277,7 +277,7 @@ def _ask_for_sender(cli: Cli, warehouse: str) -> Values:
 
 
 def _validate(values: Values) -> "Settings":
-    from orderwright.application.settings.loader import load
+    from orderwright.application.pipeline.settings.loader import load
 
     return load(values, environment={}, file=Path(os.devnull))[0]
 

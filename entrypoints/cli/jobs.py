@@ -5,7 +5,7 @@ from typing import Annotated, Any
 
 import typer
 
-from orderwright.application.queries.job_descriptions import describe_job
+from orderwright.application.pipeline.queries.job_descriptions import describe_job
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.jobs import JobRow
 from orderwright.domain.process.core.order_view import OrderView

@@ -17,7 +17,7 @@ from orderwright.entrypoints.cli.output import cell, in_time_zone
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
 
 if TYPE_CHECKING:
-    from orderwright.application.attention.source import AttentionItem
+    from orderwright.application.back_office.attention.source import AttentionItem
 
 app = group("attention", "List and resolve order problems that need an operator.")
 
@@ -41,7 +41,7 @@ def list_items(
     ] = None,
 ) -> None:
     """List all problems that need an operator, newest first, each with the recommended action."""
-    from orderwright.application.attention.queries import MAX_LAG_S
+    from orderwright.application.back_office.attention.queries import MAX_LAG_S
 
     if kind is not None and kind not in list(Kind):
         raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")
@@ -65,7 +65,7 @@ def list_items(
 @command(app, "dismiss", options=WRITE_OPTIONS)
 def dismiss(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> int:
     """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
-    from orderwright.application.attention.commands import DismissItem
+    from orderwright.application.back_office.attention.commands import DismissItem
 
     return execute(cli, DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason")))
 
@@ -86,7 +86,7 @@ def settle(
     ] = False,
 ) -> int:
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
-    from orderwright.application.attention.commands import SettleMoneyOwed
+    from orderwright.application.back_office.attention.commands import SettleMoneyOwed
 
     encoded = parse_id(order_id, "ORDER")
     note = parse_note(reason, "--reason")

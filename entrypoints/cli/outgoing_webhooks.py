@@ -16,7 +16,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
-    from orderwright.application.outgoing_webhooks.manager import WebhookManager
+    from orderwright.application.back_office.outgoing_webhooks.manager import WebhookManager
 
 app = group("webhooks", "Manage outgoing webhooks, which notify your applications of order and stock events.")
 

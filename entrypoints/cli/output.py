@@ -16,7 +16,7 @@ from typing import Any, Literal
 
 from msgspec import Struct, structs
 
-from orderwright.application.diagnostics.log_streams import log_above_progress_bar
+from orderwright.application.support.diagnostics.log_streams import log_above_progress_bar
 
 Format = Literal["table", "json", "jsonl"]
 Row = Mapping[str, Any]
@@ -62,7 +62,7 @@ def to_json(value: object) -> str:
 
 def cell(value: object) -> str:
     """Format a value for a table cell or a line of output, with control characters escaped."""
-    from orderwright.application.diagnostics.log_fields import printable
+    from orderwright.application.support.diagnostics.log_fields import printable
 
     match value:
         case None:
@@ -135,7 +135,7 @@ def progress(label: str) -> Iterator[ProgressCallback]:
 def _json_default(value: object) -> object:
     import orjson
 
-    from orderwright.application.projections.query_interface import ExactNumber
+    from orderwright.application.pipeline.projections.query_interface import ExactNumber
 
     if isinstance(value, ExactNumber):
         return orjson.Fragment(str(value))

@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.parcels import app
 from orderwright.entrypoints.cli.write_commands import KEYLESS_WRITE_OPTIONS, Yes, apply, confirm, execute_rows
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.result import CommandResult
+    from orderwright.application.pipeline.commands.result import CommandResult
 
 
 @command(app, "record-overdue", options=KEYLESS_WRITE_OPTIONS)
@@ -36,8 +36,12 @@ def record_overdue(
     yes: Yes = False,
 ) -> int:
     """Record the parcels that are overdue in transit as delivered, lost or returned."""
-    from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
-    from orderwright.application.shipping.overdue_parcels import OverdueParcel, consequences, outcome_command
+    from orderwright.application.back_office.shipping.commands import DeliveryOutcome, RecordDelivery
+    from orderwright.application.back_office.shipping.overdue_parcels import (
+        OverdueParcel,
+        consequences,
+        outcome_command,
+    )
     from orderwright.domain.event_summary_formatting import format_count
     from orderwright.domain.id_encoding import encode_id
 

@@ -57,7 +57,7 @@ def reship(  # noqa: PLR0913 - one parameter per option
     note: Note = "",
 ) -> int:
     """Send the goods of a lost, damaged or returned parcel again, as a free replacement order."""
-    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
         checked_id(order_id),
@@ -90,7 +90,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
 
     For a refund without a problem with a parcel, use `payments refund`.
     """
-    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveParcel
 
     build = partial(
         ResolveParcel,
@@ -108,7 +108,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
 @command(app, "close", options=WRITE_OPTIONS)
 def close(cli: Cli, *, order_id: OrderId, claim: Claim, note: Note = "") -> int:
     """Resolve a lost, damaged or returned parcel without a refund or a reshipment."""
-    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
         checked_id(order_id), resolution=Resolution.NONE, **claim.arguments(), note=parse_note(note)

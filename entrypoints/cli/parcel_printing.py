@@ -112,7 +112,7 @@ def write_document(
 
 def _destination(file: Path | None, default_name: str, media_type: str) -> Path:
     """Return the path to write. Raises `CommandRefused` if its extension is that of another format."""
-    from orderwright.application.shipping.batch_types import FILE_SUFFIXES
+    from orderwright.application.back_office.shipping.batch_types import FILE_SUFFIXES
 
     suffix = FILE_SUFFIXES[media_type]
     file = file or Path(default_name + suffix)
@@ -145,7 +145,7 @@ def _check_writable(file: Path, content: bytes, *, keep_earlier: bool) -> None:
 
 
 def _save(cli: Cli, kind: str, options: PrintOptions, *, unprinted: bool = False) -> int:
-    from orderwright.application.shipping.batch_types import CSV, XLSX, PrintBatch, Selection
+    from orderwright.application.back_office.shipping.batch_types import CSV, XLSX, PrintBatch, Selection
     from orderwright.entrypoints.bootstrap.web import api_backend
 
     orders = options.orders or []

@@ -43,7 +43,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     For a lost, damaged or returned parcel, use `parcels refund`. For goods that the customer sends back, use `returns
     create`.
     """
-    from orderwright.application.payments.refund_commands import RefundOrder
+    from orderwright.application.back_office.payments.refund_commands import RefundOrder
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
@@ -74,7 +74,7 @@ def withdraw(
     note: Note = "",
 ) -> int:
     """Cancel the part of a refund that is not paid yet, at the payment gateway or outside it."""
-    from orderwright.application.payments.refund_commands import WithdrawRefund
+    from orderwright.application.back_office.payments.refund_commands import WithdrawRefund
 
     return execute(cli, WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note)))
 
@@ -91,7 +91,7 @@ def decide(
     note: Note = "",
 ) -> int:
     """Answer a needs-attention item that asks whether an earlier refund was for the same goods."""
-    from orderwright.application.payments.refund_commands import DecideRefund
+    from orderwright.application.back_office.payments.refund_commands import DecideRefund
 
     return execute(
         cli, DecideRefund(checked_id(order_id), item=item, earlier_refunds=earlier_refunds, note=parse_note(note))
@@ -110,7 +110,7 @@ def refund_failed(
 
     The customer is still owed the money, so the refund moves to the dead-letter queue.
     """
-    from orderwright.application.payments.refund_commands import RecordRefundBounced
+    from orderwright.application.back_office.payments.refund_commands import RecordRefundBounced
 
     return execute(cli, RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code")))
 
@@ -130,7 +130,7 @@ def reverse(
     It also reverses a connected shop's payment that no gateway made, such as a bank transfer. That payment has the
     number 0.
     """
-    from orderwright.application.payments.corrections import SHOP_PAYMENT, ReversePayment
+    from orderwright.application.back_office.payments.corrections import SHOP_PAYMENT, ReversePayment
 
     try:
         return execute(cli, ReversePayment(checked_id(order_id), number=number, note=parse_note(note)))
@@ -149,7 +149,7 @@ def keep_excess(
     note: Note = "",
 ) -> int:
     """Keep what a customer paid beyond the open amount, so that it is no longer listed as money owed."""
-    from orderwright.application.payments.corrections import KeepExcess
+    from orderwright.application.back_office.payments.corrections import KeepExcess
 
     encoded = parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
@@ -162,6 +162,6 @@ def keep_excess(
 @command(app, "sync", options=WRITE_OPTIONS)
 def sync(cli: Cli, *, order_id: OrderId) -> int:
     """Have a worker record the captures, refunds and disputes that were made directly at the payment gateway."""
-    from orderwright.application.payments.commands import SyncPayment
+    from orderwright.application.back_office.payments.commands import SyncPayment
 
     return execute(cli, SyncPayment(checked_id(order_id)))

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from orderwright.application.concurrency.waiting import wait_until
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
@@ -41,7 +41,7 @@ def status(cli: Cli, names: Names = None) -> None:
     to `wanted`. It is `stopped` if an event cannot be applied or the code has the wrong version (see `reason`); the
     other partitions continue.
     """
-    from orderwright.application.projections.catalog import NO_PROJECTOR, advise_on_unassigned, unassigned
+    from orderwright.application.pipeline.projections.catalog import NO_PROJECTOR, advise_on_unassigned, unassigned
 
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
@@ -348,7 +348,7 @@ def _run_replay(
 
 def _warn_if_unassigned(cli: Cli, runtime: "Runtime", names: list[str] | None) -> None:
     """Warn about each named custom projection that no projector updates."""
-    from orderwright.application.projections.catalog import NO_PROJECTOR, advise_on_unassigned, unassigned
+    from orderwright.application.pipeline.projections.catalog import NO_PROJECTOR, advise_on_unassigned, unassigned
 
     projections = runtime.maintenance.projections()
     lines = projections.status(names, configured=projections.configured_names())

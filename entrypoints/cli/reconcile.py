@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from orderwright.application.queries.display_formatting import format_money
+from orderwright.application.pipeline.queries.display_formatting import format_money
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.arguments import (
@@ -29,7 +29,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
-    from orderwright.application.stock.stock_csv import ColumnNames
+    from orderwright.application.back_office.stock.stock_csv import ColumnNames
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import Difference
     from orderwright.entrypoints.bootstrap import Runtime
@@ -153,7 +153,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     `transfer total`: The units sent differ from those that were received or are in transit. Receive or cancel the
     rest of the transfer, then count the SKU where it was sent from.
     """
-    from orderwright.application.stock.stock_csv import ColumnNames
+    from orderwright.application.back_office.stock.stock_csv import ColumnNames
 
     check_column_options(count, sku_column, quantity_column, option="--count")
     cli.use_dev_simulator()
@@ -312,7 +312,7 @@ def _suggest_sync(differences: Iterator["Difference"], summary_lines: list[str])
 def _read_stock_count(
     cli: Cli, runtime: "Runtime", path: Path, names: "ColumnNames", encoding: str | None
 ) -> Mapping[str, int]:
-    from orderwright.application.reconcile.stock import read_count
+    from orderwright.application.back_office.reconcile.stock import read_count
 
     count = read_count(path, names, encoding=encoding, known=runtime.queries.products.existing)
     cli.echo(*count.warnings)

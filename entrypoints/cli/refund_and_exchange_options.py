@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.write_commands import apply, parse_amount, report
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.command import OrderCommand
+    from orderwright.application.pipeline.commands.command import OrderCommand
     from orderwright.domain.values import Address
 
 Fee = Annotated[
@@ -124,7 +124,7 @@ def parse_texts(options: list[str] | None) -> dict[int, str]:
 
 
 def read_address(path: Path | None) -> "Address | None":
-    from orderwright.application.submission import parse_ship_to
+    from orderwright.application.pipeline.submission import parse_ship_to
 
     return None if path is None else parse_ship_to(read_input(path))
 

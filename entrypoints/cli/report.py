@@ -71,9 +71,9 @@ def report(  # noqa: PLR0913 - one argument per option
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
     number of units that came from other warehouses, and `in_transit` those still on their way to this one.
     """
-    from orderwright.application.reports.movements import movement_rows
-    from orderwright.application.reports.period import Period
-    from orderwright.application.reports.period_reports import REPORTS
+    from orderwright.application.back_office.reports.movements import movement_rows
+    from orderwright.application.back_office.reports.period import Period
+    from orderwright.application.back_office.reports.period_reports import REPORTS
 
     with usage_errors("--"):
         if bank_references and name != "movements":

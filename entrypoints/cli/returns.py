@@ -17,7 +17,7 @@ from orderwright.entrypoints.cli.parcel_printing import write_document
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 if TYPE_CHECKING:
-    from orderwright.application.returns.queries import ReturnEntry
+    from orderwright.application.back_office.returns.queries import ReturnEntry
 
 app = group("returns", "Manage customer returns, and refund or exchange the returned goods.")
 
@@ -87,7 +87,7 @@ def create(  # noqa: PLR0913 - one parameter per option
 
     Each order numbers its returns from 1, and can have up to 1,000.
     """
-    from orderwright.application.returns.commands import CreateReturn
+    from orderwright.application.back_office.returns.commands import CreateReturn
 
     if bool(line) == everything:
         raise Usage("specify what the customer returns: either --line LINE:QUANTITY or --all")
@@ -108,7 +108,7 @@ def create(  # noqa: PLR0913 - one parameter per option
 @command(app, "approve", options=WRITE_OPTIONS)
 def approve(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Approve a requested return."""
-    from orderwright.application.returns.commands import ApproveReturn
+    from orderwright.application.back_office.returns.commands import ApproveReturn
 
     return execute(cli, ApproveReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
@@ -116,7 +116,7 @@ def approve(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> 
 @command(app, "reject", options=WRITE_OPTIONS)
 def reject(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Reject a requested return."""
-    from orderwright.application.returns.commands import RejectReturn
+    from orderwright.application.back_office.returns.commands import RejectReturn
 
     return execute(cli, RejectReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
@@ -124,7 +124,7 @@ def reject(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> i
 @command(app, "cancel", options=WRITE_OPTIONS)
 def cancel(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Cancel a return for which no goods have arrived."""
-    from orderwright.application.returns.commands import CancelReturn
+    from orderwright.application.back_office.returns.commands import CancelReturn
 
     return execute(cli, CancelReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
@@ -135,7 +135,7 @@ def buy_label(cli: Cli, *, order_id: OrderId, number: Number) -> int:
 
     To save the label as a file afterward, use `returns label`.
     """
-    from orderwright.application.returns.commands import RequestReturnLabel
+    from orderwright.application.back_office.returns.commands import RequestReturnLabel
 
     return execute(cli, RequestReturnLabel(checked_id(order_id), number=number))
 
@@ -190,7 +190,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     terms: settlement.Options,
 ) -> int:
     """Record that returned goods have arrived. With --refund, --exchange or --no-refund, also complete the return."""
-    from orderwright.application.returns.commands import ReceiveReturn
+    from orderwright.application.back_office.returns.commands import ReceiveReturn
 
     if restock == write_off:
         raise Usage(
@@ -212,7 +212,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
 @command(app, "settle", options=WRITE_OPTIONS)
 def settle(cli: Cli, *, order_id: OrderId, number: Number, terms: settlement.Options) -> int:
     """Complete a return by refunding or exchanging the units that have arrived."""
-    from orderwright.application.returns.commands import SettleReturn
+    from orderwright.application.back_office.returns.commands import SettleReturn
 
     build = partial(SettleReturn, number=number, **terms.arguments())
     return settlement.execute_with_fee(cli, build, order_id, terms.fee)
@@ -221,7 +221,7 @@ def settle(cli: Cli, *, order_id: OrderId, number: Number, terms: settlement.Opt
 @command(app, "resolve-cancelled", options=WRITE_OPTIONS)
 def resolve_cancelled(cli: Cli, *, order_id: OrderId, terms: settlement.Options) -> int:
     """Compensate the customer for the cancelled units of a replacement order."""
-    from orderwright.application.returns.lost_and_damaged_parcels import ResolveCancelledReplacement
+    from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveCancelledReplacement
 
     build = partial(ResolveCancelledReplacement, **terms.arguments())
     return settlement.execute_with_fee(cli, build, order_id, terms.fee)

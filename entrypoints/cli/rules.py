@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.application.queries.display_formatting import counted
+from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, usage_errors
 from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
-    from orderwright.application.reports.rule_preview import OrderPreview
+    from orderwright.application.back_office.reports.rule_preview import OrderPreview
 
 app = group("rules", "Try business rules and custom steps, or remove one.")
 
@@ -43,10 +43,10 @@ def preview(
     Each order is evaluated as it was at its first fraud check, and compared with the holds and steps that it got then.
     The command calls the rule and the `when` functions, but never `run` or `undo`. It exits with 3 if one of them fails.
     """
-    from orderwright.application.custom_steps.definition import load_steps
-    from orderwright.application.orders.business_rules import HoldRule, check_rule
-    from orderwright.application.reports.period import Period
-    from orderwright.application.reports.rule_preview import RulePreview
+    from orderwright.application.back_office.custom_steps.definition import load_steps
+    from orderwright.application.back_office.orders.business_rules import HoldRule, check_rule
+    from orderwright.application.back_office.reports.period import Period
+    from orderwright.application.back_office.reports.rule_preview import RulePreview
 
     with usage_errors("--"):
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))

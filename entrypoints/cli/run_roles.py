@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.bootstrap.connection_budget import reserved_sessions

@@ -12,8 +12,8 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
-    from orderwright.application.ports.settings_store import Change
-    from orderwright.application.settings.editor import Difference, Edit, Values
+    from orderwright.application.pipeline.ports.settings_store import Change
+    from orderwright.application.pipeline.settings.editor import Difference, Edit, Values
 
 app = group(
     "settings",
@@ -66,7 +66,7 @@ def get(
     cli: Cli, name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="setting name (default: all)")] = None
 ) -> None:
     """Show each live setting with its value, source and last change."""
-    from orderwright.application.settings.runtime_settings import setting_descriptions
+    from orderwright.application.pipeline.settings.runtime_settings import setting_descriptions
 
     names = setting_descriptions()
     if name is not None and name not in names:
@@ -106,7 +106,7 @@ def set_values(
     dry_run: DryRun = False,
 ) -> None:
     """Change settings atomically. All processes apply them within a second."""
-    from orderwright.application.settings.editor import assign
+    from orderwright.application.pipeline.settings.editor import assign
 
     pairs = [_parse_assignment(text) for text in assignments]
     edits = [partial(assign, name=name, text=text) for name, text in pairs]
@@ -128,7 +128,7 @@ def unset(
     dry_run: DryRun = False,
 ) -> None:
     """Remove values set with `settings set`, so that each process uses its startup configuration again."""
-    from orderwright.application.settings.editor import remove
+    from orderwright.application.pipeline.settings.editor import remove
 
     edits = [partial(remove, name=name) for name in names]
     _change(cli, edits, reason, expect, dry_run=dry_run)
@@ -184,7 +184,7 @@ def diff(
     ] = None,
 ) -> None:
     """Compare two versions of the settings. Without arguments, show the values that override the startup settings."""
-    from orderwright.application.settings.editor import differences
+    from orderwright.application.pipeline.settings.editor import differences
 
     with cli.runtime() as runtime:
         editor = runtime.live_settings.editor()
@@ -219,7 +219,7 @@ def watch(
 
 
 def _change(cli: Cli, edits: Sequence["Edit"], reason: str, expect: int | None, *, dry_run: bool) -> None:
-    from orderwright.application.settings.editor import differences
+    from orderwright.application.pipeline.settings.editor import differences
 
     def edit(values: "Values") -> "Values":
         for apply in edits:
@@ -256,7 +256,7 @@ def _setting_row(cli: Cli, name: str, value: object, change: "Change | None") ->
 
 
 def _history_row(cli: Cli, change: "Change", changed: Sequence["Difference"]) -> dict[str, Any]:
-    from orderwright.application.settings.editor import format_differences
+    from orderwright.application.pipeline.settings.editor import format_differences
 
     description: object = format_differences(changed) if cli.output_format == "table" else _diff_rows(changed)
     row = {"version": change.version, "at": change.at, "who": change.who, "why": change.why, "changed": description}

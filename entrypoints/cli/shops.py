@@ -18,7 +18,7 @@ from orderwright.entrypoints.cli.needs_attention import ItemKey
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, DryRun, Yes, apply, confirm, execute, execute_rows
 
 if TYPE_CHECKING:
-    from orderwright.application.shops.pass_report import Entry
+    from orderwright.application.connectors.shops.pass_report import Entry
 
 app = group("shops", "Connect a WooCommerce or Shopify shop: read its orders, and report parcels and stock to it.")
 
@@ -92,8 +92,8 @@ def sync(
 
     To synchronize all shops continuously, run `shop-sync`.
     """
-    from orderwright.application.feed.subscriptions import lease_name
-    from orderwright.application.shops.connector import subscription_name
+    from orderwright.application.connectors.shops.connector import subscription_name
+    from orderwright.application.pipeline.feed.subscriptions import lease_name
     from orderwright.entrypoints.bootstrap import shops
 
     start = parse_time_option(cli, since, "--since") if since else None
@@ -128,7 +128,7 @@ def accept(
     ],
 ) -> int:
     """Give an order the lines that it has in the shop, and end their conflict. This command moves no money."""
-    from orderwright.application.shops.accept_lines import AcceptShopLines
+    from orderwright.application.connectors.shops.accept_lines import AcceptShopLines
 
     return execute(cli, AcceptShopLines(checked_id(order_id), item=item, difference=difference))  # type: ignore[arg-type]
 
@@ -163,9 +163,9 @@ def ignore_older(cli: Cli, shop: Shop, ids: OlderOrders = None, *, every: AllOld
 @command(app, "disconnect")
 def disconnect(cli: Cli, shop: Shop) -> None:
     """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
-    from orderwright.application.breakers.model import State
-    from orderwright.application.feed.subscriptions import lease_name
-    from orderwright.application.shops.connector import subscription_name
+    from orderwright.application.connectors.shops.connector import subscription_name
+    from orderwright.application.pipeline.breakers.model import State
+    from orderwright.application.pipeline.feed.subscriptions import lease_name
     from orderwright.entrypoints.bootstrap import shops
 
     if shop in cli.settings.shops:
@@ -189,7 +189,7 @@ def restock_older(
     cli: Cli, shop: Shop, shop_order_id: Annotated[str, typer.Argument(metavar="ID", help="the shop's own ID")]
 ) -> None:
     """Restock the listed return of an order that was never imported, at the connector's next pass."""
-    from orderwright.application.shops import older_orders
+    from orderwright.application.connectors.shops import older_orders
 
     with cli.runtime() as runtime:
         older_orders.confirm_restock(runtime.shop_store(), shop, shop_order_id, actor=cli.actor)
@@ -197,7 +197,7 @@ def restock_older(
 
 
 def _answer(cli: Cli, ids: list[str], *, have_left: bool, every: bool, yes: bool) -> int:
-    from orderwright.application.shops.departure_answers import answer
+    from orderwright.application.connectors.shops.departure_answers import answer
     from orderwright.domain.event_summary_formatting import format_count
     from orderwright.domain.id_encoding import decode_id
 
@@ -229,7 +229,7 @@ class _OrderRow(NamedTuple):
 
 
 def _decide(cli: Cli, shop: str, ids: list[str] | None, decision: str, *, every: bool) -> int:
-    from orderwright.application.shops import older_orders
+    from orderwright.application.connectors.shops import older_orders
 
     if bool(ids) == every:
         raise Usage("give either the IDs of the orders or --all")

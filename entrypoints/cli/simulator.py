@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
+from orderwright.application.support.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS

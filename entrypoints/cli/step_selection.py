@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.queries.display_formatting import counted
+from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.arguments import checked_id, required_reason
 from orderwright.entrypoints.cli.command_decorator import Cli
@@ -17,10 +17,10 @@ from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import Yes, confirm, execute_rows
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.handler import CommandHandler
-    from orderwright.application.commands.result import CommandResult
-    from orderwright.application.custom_steps.definition import CustomStep
-    from orderwright.application.custom_steps.selection import Match, RunCommand, StepSelection
+    from orderwright.application.back_office.custom_steps.definition import CustomStep
+    from orderwright.application.back_office.custom_steps.selection import Match, RunCommand, StepSelection
+    from orderwright.application.pipeline.commands.handler import CommandHandler
+    from orderwright.application.pipeline.commands.result import CommandResult
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,7 +67,7 @@ class BulkAction:
 
 def configured_step(cli: Cli, name: str) -> "CustomStep":
     """Return a step of the setting `custom_steps`. Raises `Usage`."""
-    from orderwright.application.custom_steps.definition import load_steps
+    from orderwright.application.back_office.custom_steps.definition import load_steps
 
     steps = load_steps(cli.settings.custom_steps)
     if name not in steps:
@@ -77,7 +77,7 @@ def configured_step(cli: Cli, name: str) -> "CustomStep":
 
 def execute_matching(cli: Cli, action: BulkAction, target: Target, *, reason: str, parcel: int | None = None) -> int:
     """Preview or apply the action, and return the exit code."""
-    from orderwright.application.custom_steps.selection import StepFilter, StepSelection
+    from orderwright.application.back_office.custom_steps.selection import StepFilter, StepSelection
 
     note = required_reason(reason)
     if parcel:

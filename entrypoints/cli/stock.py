@@ -11,9 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from orderwright.application.files.csv_cells import parse_units
-from orderwright.application.files.csv_reader import normalize_header
-from orderwright.application.stock.stock_csv import (
+from orderwright.application.back_office.stock.stock_csv import (
     NAME,
     REASON,
     ColumnNames,
@@ -23,6 +21,8 @@ from orderwright.application.stock.stock_csv import (
     product_names,
     skip_totals,
 )
+from orderwright.application.support.files.csv_cells import parse_units
+from orderwright.application.support.files.csv_reader import normalize_header
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import (
@@ -50,8 +50,8 @@ from orderwright.entrypoints.cli.write_commands import (
 )
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.result import CommandResult
-    from orderwright.application.stock.count_file import CountFile
+    from orderwright.application.back_office.stock.count_file import CountFile
+    from orderwright.application.pipeline.commands.result import CommandResult
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("stock", "Receive, count, transfer and show stock.")
@@ -127,7 +127,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     early if something else triggers its allocation, such as a whole delivery or stock freed by another order. New
     orders do not wait.
     """
-    from orderwright.application.stock.commands import ReceiveStock
+    from orderwright.application.back_office.stock.commands import ReceiveStock
 
     checked_id(delivery, "--delivery")
     names = column_names(file, sku_column, quantity_column)
@@ -156,8 +156,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
 
 def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> int:
-    from orderwright.application.stock.commands import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
-    from orderwright.application.stock.products import save_names
+    from orderwright.application.back_office.stock.commands import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
+    from orderwright.application.back_office.stock.products import save_names
 
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
@@ -220,7 +220,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
 
     To enter the quantity that you have counted instead of the difference, use `stock count`.
     """
-    from orderwright.application.stock.commands import AdjustStock
+    from orderwright.application.back_office.stock.commands import AdjustStock
 
     names = column_names(file, sku_column, quantity_column)
     if cli.key:
@@ -268,8 +268,8 @@ def show(
     ] = False,
 ) -> None:
     """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
-    from orderwright.application.bundles.stock import bundle_levels
-    from orderwright.application.stock.stock_history import stock_as_of
+    from orderwright.application.back_office.stock.stock_history import stock_as_of
+    from orderwright.application.pipeline.bundles.stock import bundle_levels
 
     encoded_sku = parse_id(sku, "--sku") if sku else None
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
@@ -305,7 +305,7 @@ def history(  # noqa: PLR0913 - one parameter per option
 
     The output includes the reasons that people typed, which can contain personal data.
     """
-    from orderwright.application.stock.movement_history import EXPORT_COLUMNS, export_row
+    from orderwright.application.back_office.stock.movement_history import EXPORT_COLUMNS, export_row
 
     encoded_sku = parse_id(sku, "SKU")
     warehouse = checked_warehouse(warehouse) if warehouse else None
@@ -387,7 +387,7 @@ def check_warehouses(cli: Cli, runtime: "Runtime", rows: Sequence[StockRow], *, 
 
 
 def checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:
-    from orderwright.application.commands.stock_command import check_warehouse
+    from orderwright.application.pipeline.commands.stock_command import check_warehouse
 
     with usage_errors():
         check_warehouse(warehouse, name)

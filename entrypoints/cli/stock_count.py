@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import StockRow, describe_sums, merge_rows
-from orderwright.application.time_input import is_age, parse_time_of_day
+from orderwright.application.back_office.stock.count_file import CountFile
+from orderwright.application.back_office.stock.stock_csv import StockRow, describe_sums, merge_rows
+from orderwright.application.support.concurrency.batches import batches
+from orderwright.application.support.time_input import is_age, parse_time_of_day
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock
@@ -23,8 +23,8 @@ from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import MAX_MESSAGES, WRITE_OPTIONS
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.result import CommandResult
-    from orderwright.application.stock.count_batches import CountedSku
+    from orderwright.application.back_office.stock.count_batches import CountedSku
+    from orderwright.application.pipeline.commands.result import CommandResult
 
 _OPTIONS = {
     "confirm": "; pass --yes to apply it anyway",
@@ -81,9 +81,9 @@ def count(  # noqa: PLR0913 - one parameter per option
 
     To enter the number of units lost or found instead of the total, use `stock adjust`.
     """
-    from orderwright.application.commands.result import ConfirmationRequired
-    from orderwright.application.stock.count_batches import CountRun
-    from orderwright.application.stock.count_stock import CountStock
+    from orderwright.application.back_office.stock.count_batches import CountRun
+    from orderwright.application.back_office.stock.count_stock import CountStock
+    from orderwright.application.pipeline.commands.result import ConfirmationRequired
 
     if cli.key:
         checked_id(cli.key, "--key")
@@ -167,7 +167,7 @@ def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow
 
 
 def _result(sku: "CountedSku") -> "CommandResult":
-    from orderwright.application.commands.result import CommandResult, Effect, Status, StockChange
+    from orderwright.application.pipeline.commands.result import CommandResult, Effect, Status, StockChange
 
     if sku.is_repeat:
         return CommandResult(status=Status.DUPLICATE)

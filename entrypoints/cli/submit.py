@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Annotated, Any, BinaryIO
 
 import typer
 
-from orderwright.application.diagnostics.log_streams import log_above_progress_bar
-from orderwright.application.queries.display_formatting import counted, format_money, spaced
+from orderwright.application.pipeline.queries.display_formatting import counted, format_money, spaced
+from orderwright.application.support.diagnostics.log_streams import log_above_progress_bar
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
@@ -29,13 +29,13 @@ from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
-    from orderwright.application.imports.converted_batch import Preview
-    from orderwright.application.imports.importer import Importer
-    from orderwright.application.imports.order_file import OrderFile
-    from orderwright.application.intake.accept import Intake
-    from orderwright.application.intake.parallel_submit import ProcessPool
-    from orderwright.application.intake.submit_file import SubmitSettings
-    from orderwright.application.intake.submit_report import SubmitReport
+    from orderwright.application.connectors.imports.converted_batch import Preview
+    from orderwright.application.connectors.imports.importer import Importer
+    from orderwright.application.connectors.imports.order_file import OrderFile
+    from orderwright.application.pipeline.intake.accept import Intake
+    from orderwright.application.pipeline.intake.parallel_submit import ProcessPool
+    from orderwright.application.pipeline.intake.submit_file import SubmitSettings
+    from orderwright.application.pipeline.intake.submit_report import SubmitReport
     from orderwright.entrypoints.bootstrap import Runtime
 
 PREVIEW_ORDERS = 5
@@ -74,8 +74,8 @@ def submit(  # noqa: PLR0913 - one argument per option
     Exit codes: 0 all accepted (now or earlier) or skipped, 4 some accepted, 1 none accepted, 5 database unreachable
     or new orders paused, 130 interrupted. After 5 or 130, submit the file again.
     """
-    from orderwright.application.intake.submit_file import SubmitSettings
-    from orderwright.application.intake.submit_report import exit_code
+    from orderwright.application.pipeline.intake.submit_file import SubmitSettings
+    from orderwright.application.pipeline.intake.submit_report import exit_code
 
     with _open_source(file) as source, ExitStack() as stack:
         tune_gc()
@@ -84,7 +84,7 @@ def submit(  # noqa: PLR0913 - one argument per option
         checked = source if export else _checked_source(cli, source, options.encoding, stack)
         rejects_file = stack.enter_context(_open_rejects(rejects, file, export))
         if dry_run and export:
-            from orderwright.application.imports.converted_batch import preview
+            from orderwright.application.connectors.imports.converted_batch import preview
             from orderwright.entrypoints.bootstrap.external_services import Gateway
 
             check_payable = Gateway(cli.settings, stack).validate_payment
@@ -141,8 +141,8 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
 def _submit(
     cli: Cli, source: FileIO, export: "OrderFile | None", settings: "SubmitSettings", rejects: BinaryIO | None
 ) -> "SubmitReport":
-    from orderwright.application.intake.parallel_submit import submit_parallel
-    from orderwright.application.intake.submit_file import submit_lines
+    from orderwright.application.pipeline.intake.parallel_submit import submit_parallel
+    from orderwright.application.pipeline.intake.submit_file import submit_lines
     from orderwright.entrypoints.bootstrap import order_intake
 
     parallel = (_size(source) or 0) >= PARALLEL_MIN_BYTES and settings.rate is None
@@ -195,8 +195,8 @@ def _importer(
     settings: "SubmitSettings",
     before_storing: Callable[[], None] = lambda: None,
 ) -> "Importer":
-    from orderwright.application.imports.importer import Importer
-    from orderwright.application.imports.skipped_orders import SkippedOrders
+    from orderwright.application.connectors.imports.importer import Importer
+    from orderwright.application.connectors.imports.skipped_orders import SkippedOrders
     from orderwright.entrypoints.bootstrap import order_intake
 
     handler = runtime.handler()
@@ -209,7 +209,7 @@ def _importer(
 def _process_pool(
     cli: Cli, settings: "SubmitSettings", export: "OrderFile | None"
 ) -> "AbstractContextManager[ProcessPool | None]":
-    from orderwright.application.intake.parallel_submit import ProcessPool, process_count
+    from orderwright.application.pipeline.intake.parallel_submit import ProcessPool, process_count
     from orderwright.entrypoints.bootstrap import Runtime, order_intake
 
     @contextmanager
@@ -227,7 +227,7 @@ def _process_pool(
 
 
 def _open_source(name: str) -> FileIO:
-    from orderwright.application.intake.submit_file import UnreadableSourceError, open_source
+    from orderwright.application.pipeline.intake.submit_file import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
         raise Usage("standard input is closed; specify a file to read the orders from")
@@ -238,8 +238,8 @@ def _open_source(name: str) -> FileIO:
 
 
 def _checked_source(cli: Cli, source: FileIO, encoding: str | None, stack: ExitStack) -> FileIO:
-    from orderwright.application.files.text_files import UnreadableTextError
-    from orderwright.application.intake.submit_file import checked_source
+    from orderwright.application.pipeline.intake.submit_file import checked_source
+    from orderwright.application.support.files.text_files import UnreadableTextError
 
     try:
         return stack.enter_context(checked_source(source, encoding))

@@ -20,8 +20,8 @@ def notify_ready() -> None:
 
 def email_unit_failure(unit: str, *, journal: str, config: Path | None) -> None:
     """Email `alert_mail`. This needs neither the database nor the other settings, which may be why the unit failed."""
-    from orderwright.application.diagnostics.log_fields import printable
-    from orderwright.application.settings.loader import load_only
+    from orderwright.application.pipeline.settings.loader import load_only
+    from orderwright.application.support.diagnostics.log_fields import printable
     from orderwright.entrypoints.bootstrap import Runtime
 
     settings = load_only({"alert_mail", "mail_service", "mail_password", "mail_from"}, file=config)

@@ -17,9 +17,9 @@ from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, 
 from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.command import Command, OrderCommand
-    from orderwright.application.commands.result import CommandResult
-    from orderwright.application.commands.stock_command import StockCommand
+    from orderwright.application.pipeline.commands.command import Command, OrderCommand
+    from orderwright.application.pipeline.commands.result import CommandResult
+    from orderwright.application.pipeline.commands.stock_command import StockCommand
     from orderwright.entrypoints.bootstrap import Runtime
 
 Key = Annotated[
@@ -120,7 +120,7 @@ def confirm(effect: str, *, answer: str, prompt: str) -> None:
 
 def parse_amount(text: str, currency: str, *, option: str = "--amount", advice: str = "") -> int:
     """Return an option's amount in minor units. Raises `Usage`, whose message ends with `advice`."""
-    from orderwright.application.amounts import parse_exact_decimal
+    from orderwright.application.pipeline.amounts import parse_exact_decimal
 
     try:
         return parse_exact_decimal(text, currency)
@@ -145,7 +145,7 @@ def apply(cli: Cli, runtime: "Runtime", command: "Command") -> "CommandResult":
 
 def report(cli: Cli, command: "OrderCommand | StockCommand", result: "CommandResult", *, duplicate: str = "") -> int:
     """Print a result and return the exit code."""
-    from orderwright.application.commands.command import OrderCommand
+    from orderwright.application.pipeline.commands.command import OrderCommand
 
     subject = command.order_id if isinstance(command, OrderCommand) else f"{command.sku} at {command.warehouse}"
     text = describe(command.operation, result, dry_run=cli.dry_run, duplicate=duplicate)

@@ -8,8 +8,8 @@ from contextlib import suppress
 from functools import partial, wraps
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, overload
 
-from orderwright.application.api.models import Order
-from orderwright.application.feed.envelope import Envelope
+from orderwright.application.back_office.api.models import Order
+from orderwright.application.pipeline.feed.envelope import Envelope
 from orderwright.domain.errors import Misconfigured, Unavailable
 from orderwright.domain.event import Event
 from orderwright.entrypoints.client.client import Client, Milestone

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
-from orderwright.application.intake.outcomes import Outcome
-from orderwright.application.submission.input_types import Document
+from orderwright.application.pipeline.intake.outcomes import Outcome
+from orderwright.application.pipeline.submission.input_types import Document
 from orderwright.domain.errors import CommandRefused, Transient
 
 Batch = TypeVar("Batch")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
-    from orderwright.application.settings.startup_settings import Settings
+    from orderwright.application.pipeline.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.http_transport import HttpTransport
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
@@ -48,7 +48,7 @@ def open_runtime(*, database_url: str | None = None, broker_url: str | None = No
 
 
 def _load_settings(flags: dict[str, str | None]) -> "Settings":
-    from orderwright.application.settings.loader import load
+    from orderwright.application.pipeline.settings.loader import load
 
     settings, _ = load(flags)
     return settings

@@ -9,14 +9,14 @@ import msgspec
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProtocolError, SSLError
 
-from orderwright.application.api.error_responses import Problem, to_error
-from orderwright.application.api.models import Document
-from orderwright.application.api.operation import BASE_PATH, Operation, Request
-from orderwright.application.api.scopes import Scope
-from orderwright.application.api.submission import MAX_REQUEST_BYTES
-from orderwright.application.concurrency.retry_after import parse_retry_after
-from orderwright.application.diagnostics.trace_context import trace_headers
-from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.back_office.api.error_responses import Problem, to_error
+from orderwright.application.back_office.api.models import Document
+from orderwright.application.back_office.api.operation import BASE_PATH, Operation, Request
+from orderwright.application.back_office.api.scopes import Scope
+from orderwright.application.back_office.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.support.concurrency.retry_after import parse_retry_after
+from orderwright.application.support.diagnostics.trace_context import trace_headers
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
 from orderwright.domain.id_encoding import encode_id
 

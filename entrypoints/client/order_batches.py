@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator, Mapping
 import msgspec
 from msgspec import Raw
 
-from orderwright.application import submission
-from orderwright.application.api.submission import MAX_BATCH_ORDERS
-from orderwright.application.concurrency.batches import batches_by_bytes
-from orderwright.application.intake.outcomes import Refused
-from orderwright.application.submission import MAX_BYTES, Refusal, unreadable
-from orderwright.application.submission.encoding import as_utf8
-from orderwright.application.submission.input_types import Document, to_json
+from orderwright.application.back_office.api.submission import MAX_BATCH_ORDERS
+from orderwright.application.pipeline import submission
+from orderwright.application.pipeline.intake.outcomes import Refused
+from orderwright.application.pipeline.submission import MAX_BYTES, Refusal, unreadable
+from orderwright.application.pipeline.submission.encoding import as_utf8
+from orderwright.application.pipeline.submission.input_types import Document, to_json
+from orderwright.application.support.concurrency.batches import batches_by_bytes
 
 
 def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:

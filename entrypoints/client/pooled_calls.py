@@ -13,7 +13,7 @@ from contextvars import copy_context
 from typing import TypeVar
 from weakref import WeakSet
 
-from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.domain.errors import Misconfigured
 
 T = TypeVar("T")

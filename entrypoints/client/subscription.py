@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Self
 
-from orderwright.application.feed.reader import type_names
-from orderwright.application.feed.subscriptions import Consumer, Handler, Start, create_subscription
-from orderwright.application.ports.event_feed import EventFilter
+from orderwright.application.pipeline.feed.reader import type_names
+from orderwright.application.pipeline.feed.subscriptions import Consumer, Handler, Start, create_subscription
+from orderwright.application.pipeline.ports.event_feed import EventFilter
 from orderwright.domain.event import Event
 
 if TYPE_CHECKING:

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from orderwright.application.concurrency.close_on_fork import close_on_fork
-from orderwright.application.concurrency.file_lock import try_lock
-from orderwright.application.concurrency.waiting import wait_until
-from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
+from orderwright.application.pipeline.settings.startup_settings import DEV_LOCK_FILE, Settings
+from orderwright.application.support.concurrency.close_on_fork import close_on_fork
+from orderwright.application.support.concurrency.file_lock import try_lock
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints import bootstrap
 

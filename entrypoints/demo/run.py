@@ -16,14 +16,14 @@ from typing import Any
 
 import orjson
 
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
-from orderwright.application.intake.submit_report import SubmitReport
-from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound
-from orderwright.application.projections.order_stages import FINAL_STAGES
-from orderwright.application.queries.display_formatting import counted
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.commands import MarkCollected
+from orderwright.application.back_office.shipping.commands import MarkCollected
+from orderwright.application.pipeline.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.pipeline.intake.submit_report import SubmitReport
+from orderwright.application.pipeline.ports.messaging import INTAKE_QUEUE, Outbound
+from orderwright.application.pipeline.projections.order_stages import FINAL_STAGES
+from orderwright.application.pipeline.queries.display_formatting import counted
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, order_intake

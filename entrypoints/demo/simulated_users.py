@@ -6,16 +6,16 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
-from orderwright.application.attention.commands import SettleMoneyOwed
-from orderwright.application.bundles.models import BundleComponent
-from orderwright.application.commands.command import OrderCommand
-from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
-from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.payments.refund_commands import RefundOrder
-from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.returns.commands import CreateReturn, ReceiveReturn
-from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
-from orderwright.application.stock.commands import ReceiveStock
+from orderwright.application.back_office.attention.commands import SettleMoneyOwed
+from orderwright.application.back_office.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.back_office.orders.edit_order import EditOrder
+from orderwright.application.back_office.payments.refund_commands import RefundOrder
+from orderwright.application.back_office.returns.commands import CreateReturn, ReceiveReturn
+from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveParcel
+from orderwright.application.back_office.stock.commands import ReceiveStock
+from orderwright.application.pipeline.bundles.models import BundleComponent
+from orderwright.application.pipeline.commands.command import OrderCommand
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason

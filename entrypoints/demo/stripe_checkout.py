@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Self
 from urllib.parse import urlencode
 
-from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.entrypoints.bootstrap.simulator import Request, StripeServer
 
 SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the fake accepts any key

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from orderwright.application.feed.reader import LogReader
-from orderwright.application.ports.store import EventReader
+from orderwright.application.pipeline.feed.reader import LogReader
+from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks

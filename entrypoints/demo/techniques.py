@@ -15,11 +15,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from orderwright.application.breakers.model import State
-from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.feed.reader import LogReader
-from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
-from orderwright.application.queries.display_formatting import counted
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.dead_letters.decisions import Operator
+from orderwright.application.pipeline.feed.reader import LogReader
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
+from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process.core.jobs import JobKey, JobRow, Step
 from orderwright.entrypoints.bootstrap import Runtime

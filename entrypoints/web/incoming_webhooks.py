@@ -19,13 +19,13 @@ from wsgiref.types import WSGIApplication
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.ports.incoming_webhooks import (
+from orderwright.application.pipeline.ports.incoming_webhooks import (
     IDEMPOTENCY_KEY_PATTERN,
     SERVICES,
     SHOP_ORDER,
     WebhookEvent,
 )
-from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
+from orderwright.application.support.webhook_signatures import InvalidSignature, verify_signature
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
 from orderwright.entrypoints.bootstrap import Runtime, copies

@@ -7,8 +7,8 @@ requests itself, restarts the others if they exit, and stops them with itself.
 import os
 import sys
 
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.entrypoints.supervisor import Child, Supervisor
 from orderwright.entrypoints.web.web_process import WebProcess
 

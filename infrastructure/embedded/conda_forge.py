@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.infrastructure.embedded.os_account import Account
 
 log = get_logger()

@@ -23,8 +23,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from orderwright.application.concurrency.file_lock import try_lock
-from orderwright.application.concurrency.waiting import wait_until
+from orderwright.application.support.concurrency.file_lock import try_lock
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.pid_lookup import Process, find_process

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from orderwright.application.concurrency.waiting import wait_until
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout, write_private

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from orderwright.application.concurrency.waiting import wait_until
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
 

@@ -15,7 +15,7 @@ import psycopg
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.concurrency.waiting import wait_until
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout

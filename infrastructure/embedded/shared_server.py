@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from orderwright.application.concurrency.file_lock import try_lock
+from orderwright.application.support.concurrency.file_lock import try_lock
 from orderwright.infrastructure.embedded import stop_orphaned_postgres
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 

@@ -17,10 +17,10 @@ from typing import Protocol
 
 from msgspec.structs import asdict, replace
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, LabelWithFiles, form_key
+from orderwright.application.back_office.customer_page.links import CustomerLinks, redact_tokens
+from orderwright.application.pipeline.ports.shipping_labels import EncryptedLabel, LabelFiles, LabelWithFiles, form_key
+from orderwright.application.support.concurrency.greenlets import run_blocking
+from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain.errors import Incident, InvalidResult, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     Answer,

@@ -16,8 +16,8 @@ from time import monotonic
 
 from msgspec.structs import replace
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.ports.encryption import ERASED
+from orderwright.application.pipeline.ports.encryption import ERASED
+from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain.name_terms import index_terms, search_terms, spellings
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
 from orderwright.infrastructure.encryption.master_key import MasterKeys

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
-from orderwright.application.ports.health_queries import ClusterStatus, MemberStatus
+from orderwright.application.pipeline.ports.health_queries import ClusterStatus, MemberStatus
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import EtcdConfig

@@ -25,9 +25,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import uuid4
 
-from orderwright.application.leases.manager import boot_clock
-from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.leases.manager import boot_clock
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd import json_encoding
 from orderwright.infrastructure.etcd.client import Etcd

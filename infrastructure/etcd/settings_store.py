@@ -10,7 +10,13 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 
-from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
+from orderwright.application.pipeline.ports.settings_store import (
+    Change,
+    Revision,
+    StaleVersion,
+    Value,
+    serialize_settings,
+)
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.json_encoding import KeyValue, KvResult, absent, put, read, unchanged

@@ -17,10 +17,10 @@ import urllib3
 from urllib3.exceptions import HTTPError, ReadTimeoutError, SSLError
 from urllib3.exceptions import TimeoutError as Timeout
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.ports.settings_store import AccessRefused
+from orderwright.application.pipeline.ports.settings_store import AccessRefused
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.randomness import default_rng
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply

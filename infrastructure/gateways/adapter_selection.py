@@ -7,12 +7,12 @@ from typing import Any
 
 from pydantic import SecretStr
 
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.ports.providers import Service
-from orderwright.application.ports.shipping_labels import CarrierShipments
-from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.shipping.label_defaults import LabelDefaults, ShopWeights
+from orderwright.application.back_office.shipping.label_defaults import LabelDefaults, ShopWeights
+from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
+from orderwright.application.pipeline.ports.providers import Service
+from orderwright.application.pipeline.ports.shipping_labels import CarrierShipments
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers

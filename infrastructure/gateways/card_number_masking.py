@@ -7,7 +7,7 @@ import re
 
 from pydantic_core import PydanticCustomError
 
-from orderwright.application.submission.card_detection import contains_card_number as holds_card_number
+from orderwright.application.pipeline.submission.card_detection import contains_card_number as holds_card_number
 
 CARD_NUMBER = "card_number"
 

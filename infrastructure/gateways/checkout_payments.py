@@ -13,8 +13,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
+from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import InvalidResult, OutcomeUnknown, Poison, StoreUnavailable, Transient, Unavailable
 

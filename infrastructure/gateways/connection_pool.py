@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping
 from time import monotonic
 from urllib.parse import urlsplit
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.diagnostics.trace_context import current_traceparent
-from orderwright.application.loopback import is_loopback
+from orderwright.application.support.concurrency.greenlets import run_blocking
+from orderwright.application.support.diagnostics.trace_context import current_traceparent
+from orderwright.application.support.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import (
     Connection,

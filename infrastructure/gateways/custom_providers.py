@@ -9,14 +9,21 @@ from numbers import Number
 from typing import Any
 from uuid import uuid4
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.import_errors import describe_import_error
-from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
-from orderwright.application.ports.providers import Options, PaymentListing, Provider, Service, Webhook, WebhookParser
-from orderwright.application.settings.startup_settings import PROVIDER_NAME, Settings
-from orderwright.application.user_calls.adapter_proxy import AdapterProxy
-from orderwright.application.user_calls.calls import call_user_code
-from orderwright.application.user_code import import_object
+from orderwright.application.pipeline.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
+from orderwright.application.pipeline.ports.providers import (
+    Options,
+    PaymentListing,
+    Provider,
+    Service,
+    Webhook,
+    WebhookParser,
+)
+from orderwright.application.pipeline.settings.startup_settings import PROVIDER_NAME, Settings
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.import_errors import describe_import_error
+from orderwright.application.support.user_calls.adapter_proxy import AdapterProxy
+from orderwright.application.support.user_calls.calls import call_user_code
+from orderwright.application.support.user_code import import_object
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, UndecodableMessage
 from orderwright.domain.outside_results import check_result
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment

@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
-from orderwright.application.ports.health_queries import ServiceHealth
-from orderwright.application.ports.providers import Service
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.ports.health_queries import ServiceHealth
+from orderwright.application.pipeline.ports.providers import Service
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import (

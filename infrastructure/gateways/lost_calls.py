@@ -12,9 +12,9 @@ from typing import Protocol, TypeVar, runtime_checkable
 
 from msgspec.structs import replace
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.engine.service_messages import separate_message
+from orderwright.application.pipeline.engine.service_messages import separate_message
+from orderwright.application.support.concurrency.greenlets import run_blocking
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, InvalidResult, Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.provider import MissingSetting, RecommendedSetting
 

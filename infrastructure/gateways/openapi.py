@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
+from orderwright.application.pipeline.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
 from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, PICK, REFUND, Mutation, Operation

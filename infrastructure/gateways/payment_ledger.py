@@ -12,8 +12,8 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
-from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.application.support.files.json_stream_splitter import NumberedLine, read_documents
+from orderwright.application.support.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.infrastructure.gateways import http_endpoints, responses

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.loopback import is_loopback_url
-from orderwright.application.ports import incoming_webhooks
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
-from orderwright.application.ports.providers import Service
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.ports import incoming_webhooks
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.pipeline.ports.providers import Service
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.loopback import is_loopback_url
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.easypost.provider import EASYPOST
 from orderwright.infrastructure.gateways.mail.provider import SMTP

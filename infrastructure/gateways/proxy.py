@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 
 log = get_logger()
 

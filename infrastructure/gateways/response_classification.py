@@ -8,7 +8,7 @@ from typing import NoReturn, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
-from orderwright.application.concurrency.retry_after import parse_retry_after
+from orderwright.application.support.concurrency.retry_after import parse_retry_after
 from orderwright.domain.errors import Incident, LookupNotOffered, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.outside_text import is_code, quote
 from orderwright.infrastructure.gateways.card_number_masking import CARD_NUMBER, mask_card_numbers

@@ -12,11 +12,11 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from typing import Literal
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.loopback import is_loopback_url
-from orderwright.application.ports.health_queries import SimulatedServices
-from orderwright.application.ports.providers import Service
-from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
+from orderwright.application.pipeline.ports.health_queries import SimulatedServices
+from orderwright.application.pipeline.ports.providers import Service
+from orderwright.application.pipeline.settings.startup_settings import DEV_LOCK_FILE, Settings
+from orderwright.application.support.concurrency.greenlets import run_blocking
+from orderwright.application.support.loopback import is_loopback_url
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Unavailable
 from orderwright.infrastructure.gateways import providers

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.files.text_files import read_text
-from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
+from orderwright.application.pipeline.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.files.text_files import read_text
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -16,8 +16,8 @@ from orderwright.infrastructure.messaging.topology import Definitions, definitio
 from orderwright.infrastructure.messaging.wakeups import QUEUES, queue_of
 
 if TYPE_CHECKING:
-    from orderwright.application.doctor.findings import Finding
-    from orderwright.application.ports.health_queries import QueueHealth
+    from orderwright.application.back_office.doctor.findings import Finding
+    from orderwright.application.pipeline.ports.health_queries import QueueHealth
     from orderwright.infrastructure.messaging.broker import Broker
     from orderwright.infrastructure.messaging.connection import BrokerConnection
     from orderwright.infrastructure.messaging.publisher import KombuPublisher
@@ -62,7 +62,7 @@ class BrokerAdmin:
 
     def check(self) -> Iterator["Finding"]:
         """Check that the queues exist and are configured correctly."""
-        from orderwright.application.doctor.findings import Finding
+        from orderwright.application.back_office.doctor.findings import Finding
         from orderwright.infrastructure.messaging.rabbitmq_health import inspect_amqp
 
         broker = self._broker()
@@ -80,7 +80,7 @@ class BrokerAdmin:
 
 def queue_health(publisher: "KombuPublisher", queues: Sequence[str]) -> "QueueHealth":
     """Count the messages of these queues. Raises `BrokerFault` if the broker refuses or blocks work."""
-    from orderwright.application.ports.health_queries import QueueHealth
+    from orderwright.application.pipeline.ports.health_queries import QueueHealth
     from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
     from orderwright.infrastructure.messaging.rabbitmq_health import probe
 

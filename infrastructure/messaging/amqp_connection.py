@@ -28,9 +28,9 @@ import amqp
 from amqp import spec
 from kombu.transport import pyamqp
 
-from orderwright.application.concurrency.close_on_fork import close_on_fork
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.ports.messaging import BrokerFault, Outbound
+from orderwright.application.pipeline.ports.messaging import BrokerFault, Outbound
+from orderwright.application.support.concurrency.close_on_fork import close_on_fork
+from orderwright.application.support.concurrency.randomness import default_rng
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_frame_sanitizer import original_size, tolerant_frames
 from orderwright.infrastructure.messaging.connection import (

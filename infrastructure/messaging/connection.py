@@ -18,7 +18,7 @@ import kombu
 from kombu.message import Message
 from kombu.transport import virtual
 
-from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX, BrokerFault, Outbound
+from orderwright.application.pipeline.ports.messaging import REPLY_QUEUE_PREFIX, BrokerFault, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 

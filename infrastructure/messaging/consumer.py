@@ -23,12 +23,12 @@ from typing import TYPE_CHECKING
 
 from kombu.message import Message
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.randomness import default_rng
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.failpoints import reach
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.infrastructure.messaging.connection import BrokerConnection, Untyped
 from orderwright.infrastructure.messaging.hardening import Check

@@ -5,9 +5,9 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from orderwright.application.diagnostics.trace_context import trace_headers
-from orderwright.application.ports.dead_letters import BODY_LIMIT, UNREADABLE_LIMIT
-from orderwright.application.ports.messaging import BATCH_HEADER, Inbound, Outbound, Publisher
+from orderwright.application.pipeline.ports.dead_letters import BODY_LIMIT, UNREADABLE_LIMIT
+from orderwright.application.pipeline.ports.messaging import BATCH_HEADER, Inbound, Outbound, Publisher
+from orderwright.application.support.diagnostics.trace_context import trace_headers
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from kombu.exceptions import ContentDisallowed
 from kombu.message import Message
 from kombu.transport import virtual
 
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
 
 MALFORMED = "application/x-malformed-envelope"
 COMPRESSED = {"gzip", "x-gzip", "compress", "deflate", "zlib", "br", "bz2", "bzip2", "xz", "lzma", "zstd"}

@@ -12,7 +12,7 @@ from typing import ClassVar
 
 from kombu.transport import memory
 
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.pipeline.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.connection import NonBlockingTransport, Untyped, VirtualConnection
 from orderwright.infrastructure.messaging.hardening import RawVirtualMessage
 

@@ -4,8 +4,8 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import Self, TypeVar
 
-from orderwright.application.diagnostics.failpoints import passing, reach
-from orderwright.application.ports.messaging import BrokerFault, Outbound
+from orderwright.application.pipeline.ports.messaging import BrokerFault, Outbound
+from orderwright.application.support.diagnostics.failpoints import passing, reach
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison, StoreUnavailable
 from orderwright.infrastructure.messaging.connection import TIMEOUTS, BrokerConnection
 from orderwright.infrastructure.messaging.queue_guard import QueueGuard

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager
 from functools import partial
 from time import monotonic
 
-from orderwright.application.ports.messaging import DEAD_QUEUE, BrokerFault
+from orderwright.application.pipeline.ports.messaging import DEAD_QUEUE, BrokerFault
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.settings import BrokerSettings

@@ -18,8 +18,8 @@ from typing import Literal
 
 import amqp
 
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.messaging import BrokerFault, Outbound
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.ports.messaging import BrokerFault, Outbound
 from orderwright.infrastructure.messaging import topology
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection, Confirms, host_and_port
 from orderwright.infrastructure.messaging.connection import Untyped

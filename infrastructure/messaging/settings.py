@@ -10,9 +10,9 @@ from urllib.parse import unquote, urlsplit
 from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.loopback import is_loopback
-from orderwright.application.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
+from orderwright.application.pipeline.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
+from orderwright.application.support.files.secret_files import reload_secret
+from orderwright.application.support.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres_failover import can_replace_dsn
 

@@ -21,8 +21,8 @@ from pathlib import Path
 
 import orjson
 
-from orderwright.application.files.secret_files import FileText, reload_secret
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
+from orderwright.application.support.files.secret_files import FileText, reload_secret
 from orderwright.domain.errors import Misconfigured
 
 KEY, SIGNATURE = "ow-key", "ow-signature"

@@ -10,7 +10,7 @@ import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 
-from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX
+from orderwright.application.pipeline.ports.messaging import REPLY_QUEUE_PREFIX
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 
 Arguments = dict[str, object]

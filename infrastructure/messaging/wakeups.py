@@ -8,8 +8,8 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound, Publisher, WakeUpBatch
+from orderwright.application.pipeline.ports.messaging import INTAKE_QUEUE, Outbound, Publisher, WakeUpBatch
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.domain.process.core.jobs import Step

@@ -9,9 +9,9 @@ from functools import cache
 
 from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
 
-from orderwright.application.concurrency.close_on_fork import close_on_fork
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, TrackedHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.concurrency.close_on_fork import close_on_fork
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, TrackedHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
 
 log = get_logger()

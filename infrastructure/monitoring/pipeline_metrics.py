@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from orderwright.application.breakers.model import Outage, State
-from orderwright.application.breakers.operator_actions import BreakerView
-from orderwright.application.concurrency.ttl_cache import TtlCache
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.intake.outbox_interface import Outbox
-from orderwright.application.ports.event_feed import SubscriptionStatus
-from orderwright.application.ports.outgoing_webhooks import EndpointStatus
-from orderwright.application.ports.shop_store import ShopHealth
-from orderwright.application.projections.query_interface import ProjectionStatus
+from orderwright.application.pipeline.breakers.model import Outage, State
+from orderwright.application.pipeline.breakers.operator_actions import BreakerView
+from orderwright.application.pipeline.intake.outbox_interface import Outbox
+from orderwright.application.pipeline.ports.event_feed import SubscriptionStatus
+from orderwright.application.pipeline.ports.outgoing_webhooks import EndpointStatus
+from orderwright.application.pipeline.ports.shop_store import ShopHealth
+from orderwright.application.pipeline.projections.query_interface import ProjectionStatus
+from orderwright.application.support.concurrency.ttl_cache import TtlCache
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.jobs import Step, StepQueueStats

@@ -20,10 +20,10 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.trace import Span, SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.trace_context import HEADER, format_traceparent
-from orderwright.application.engine.order_runner import AdvanceResult, Call
-from orderwright.application.engine.telemetry import Send, call_outcome, job_outcomes
+from orderwright.application.pipeline.engine.order_runner import AdvanceResult, Call
+from orderwright.application.pipeline.engine.telemetry import Send, call_outcome, job_outcomes
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.trace_context import HEADER, format_traceparent
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import Answer
 from orderwright.domain.process.core.jobs import JobKey

@@ -6,7 +6,7 @@ application that embeds Orderwright.
 
 from collections.abc import Mapping
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 
 log = get_logger()
 

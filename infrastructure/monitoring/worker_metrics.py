@@ -10,8 +10,8 @@ from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from orderwright.application.engine.order_runner import AdvanceResult
-from orderwright.application.engine.telemetry import CALL_OUTCOMES, JOB_OUTCOMES, job_outcomes
+from orderwright.application.pipeline.engine.order_runner import AdvanceResult
+from orderwright.application.pipeline.engine.telemetry import CALL_OUTCOMES, JOB_OUTCOMES, job_outcomes
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY

@@ -13,9 +13,9 @@ from typing import Any
 import psycopg
 from psycopg.rows import tuple_row
 
-from orderwright.application.diagnostics.trace_context import current_traceparent
-from orderwright.application.intake.outbox_interface import OutboxStatus
-from orderwright.application.submission import FieldError
+from orderwright.application.pipeline.intake.outbox_interface import OutboxStatus
+from orderwright.application.pipeline.submission import FieldError
+from orderwright.application.support.diagnostics.trace_context import current_traceparent
 
 # Applications own this table, so Orderwright's migrations cannot change it. Every release must work with this schema.
 SCHEMA = (

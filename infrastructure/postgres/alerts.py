@@ -11,9 +11,9 @@ from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.ports.alerts import DailyStats, StageBacklog
-from orderwright.application.projections.order_stages import OPEN_STAGES
-from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.pipeline.ports.alerts import DailyStats, StageBacklog
+from orderwright.application.pipeline.projections.order_stages import OPEN_STAGES
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.database import (
     Connection,
     ConnectionSource,

@@ -11,7 +11,7 @@ from datetime import datetime
 from hashlib import sha256
 from typing import NamedTuple
 
-from orderwright.application.concurrency.call_batching import CallBatcher
+from orderwright.application.support.concurrency.call_batching import CallBatcher
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.infrastructure.postgres.database import Database, fetch_all
 from orderwright.infrastructure.postgres.queries import load

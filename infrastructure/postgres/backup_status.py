@@ -4,7 +4,7 @@ import os
 from datetime import UTC, datetime
 from pathlib import Path
 
-from orderwright.application.ports.health_queries import BackupStatus
+from orderwright.application.pipeline.ports.health_queries import BackupStatus
 from orderwright.infrastructure.postgres.database import Database, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.verified_tls import is_local_host

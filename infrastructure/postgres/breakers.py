@@ -12,8 +12,8 @@ from typing import Any
 
 from psycopg.rows import dict_row
 
-from orderwright.application.breakers.model import Breaker, Changed, Outage, Permit, State, Transition
-from orderwright.application.breakers.service_health import ServiceHealth
+from orderwright.application.pipeline.breakers.model import Breaker, Changed, Outage, Permit, State, Transition
+from orderwright.application.pipeline.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import jobs_calling
 from orderwright.infrastructure.postgres.database import Database, column_arrays, transaction

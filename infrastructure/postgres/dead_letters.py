@@ -15,8 +15,8 @@ from psycopg.abc import Params
 from psycopg.sql import SQL, Composed
 from psycopg.types.json import Jsonb
 
-from orderwright.application.ports import dead_letters as port
-from orderwright.application.ports.encryption import ERASED, REDACTED_PLACEHOLDER
+from orderwright.application.pipeline.ports import dead_letters as port
+from orderwright.application.pipeline.ports.encryption import ERASED, REDACTED_PLACEHOLDER
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore

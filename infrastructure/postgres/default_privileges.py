@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from orderwright.application.ports.health_queries import HTTP_API_ROLES
+from orderwright.application.pipeline.ports.health_queries import HTTP_API_ROLES
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.object_owners import object_names
 from orderwright.infrastructure.postgres.queries import load

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.health_queries import ServerInfo
+from orderwright.application.pipeline.ports.health_queries import ServerInfo
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore

@@ -7,7 +7,7 @@ PostgreSQL. Transactions of the previous owner then fail, because their token is
 from datetime import timedelta
 from enum import Enum, auto
 
-from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost
 from orderwright.infrastructure.postgres.database import Connection, open_session
 from orderwright.infrastructure.postgres.queries import load
 

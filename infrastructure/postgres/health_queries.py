@@ -6,8 +6,8 @@ from typing import Any
 
 import psycopg
 
-from orderwright.application.ports import health_queries as port
-from orderwright.application.projections.order_stages import OPEN_STAGES
+from orderwright.application.pipeline.ports import health_queries as port
+from orderwright.application.pipeline.projections.order_stages import OPEN_STAGES
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import (

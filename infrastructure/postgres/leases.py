@@ -10,8 +10,8 @@ from typing import Any
 
 from psycopg.errors import InsufficientPrivilege
 
-from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, open_session
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock

@@ -5,7 +5,7 @@ They are compatible unless one has called `end_older_processes()`. That function
 which refuses the registration of an older worker. Clients and commands do not register, so they read the constraint.
 """
 
-from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
+from orderwright.application.support.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.migration_files import newest_migration

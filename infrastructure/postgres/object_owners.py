@@ -4,7 +4,7 @@ The schema owner is the role that owns `events`. Migrations do not use SET ROLE,
 create a schema, or to change the objects that an administrator created with an earlier release.
 """
 
-from orderwright.application.diagnostics.schema_defects import MisownedObject
+from orderwright.application.support.diagnostics.schema_defects import MisownedObject
 from orderwright.infrastructure.postgres.database import Connection, Database, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.schema_check import expected_names

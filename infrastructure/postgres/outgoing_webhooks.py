@@ -6,8 +6,8 @@ from typing import Any
 
 from msgspec import json
 
-from orderwright.application.ports import outgoing_webhooks as port
-from orderwright.application.ports.event_feed import Guard
+from orderwright.application.pipeline.ports import outgoing_webhooks as port
+from orderwright.application.pipeline.ports.event_feed import Guard
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Sealed
 from orderwright.infrastructure.postgres.append_notifier import wake_listeners

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from orderwright.application.concurrency.call_batching import CallBatcher
-from orderwright.application.ports.payment_bindings import InstallationRecord
+from orderwright.application.pipeline.ports.payment_bindings import InstallationRecord
+from orderwright.application.support.concurrency.call_batching import CallBatcher
 from orderwright.infrastructure.postgres.database import Database
 
 _ORDERS_OF = "SELECT payment, order_id FROM payment_bindings WHERE payment = ANY (%s)"

@@ -4,7 +4,7 @@ The migration records the newest event position in `checkpoints.refill_to`. The 
 its partitions have reached that position. Only a replay brings them there: until its switch, the tables keep their rows.
 """
 
-from orderwright.application.ports.projector import RefillPending
+from orderwright.application.pipeline.ports.projector import RefillPending
 from orderwright.infrastructure.postgres.database import ConnectionSource, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 

@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack, nullcontext
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, open_session, validate_dsn, with_timeout
 
 if TYPE_CHECKING:
-    from orderwright.application.settings.startup_settings import Settings
+    from orderwright.application.pipeline.settings.startup_settings import Settings
     from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 
 T = TypeVar("T")

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import Job, JobKey
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load

@@ -14,8 +14,13 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.diagnostics.schema_defects import NEWER_SCHEMA_ADVICE, SchemaDefect, advise, summarize
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.schema_defects import (
+    NEWER_SCHEMA_ADVICE,
+    SchemaDefect,
+    advise,
+    summarize,
+)
 from orderwright.infrastructure.postgres import database
 from orderwright.infrastructure.postgres.newer_schema import later_migrations
 from orderwright.infrastructure.postgres.queries import load

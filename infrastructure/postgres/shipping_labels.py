@@ -6,7 +6,7 @@ This module also stores the shipment IDs that shipping services such as EasyPost
 from collections.abc import Mapping
 from datetime import datetime
 
-from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.application.pipeline.ports.shipping_labels import EncryptedLabel
 from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.database import Database
 

@@ -14,8 +14,8 @@ from typing import Any
 from psycopg import ClientCursor
 from psycopg import errors as pg
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all

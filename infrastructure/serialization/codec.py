@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 import orjson
 
-from orderwright.application.ports.store import Meta
+from orderwright.application.pipeline.ports.store import Meta
 from orderwright.domain.errors import Poison, UnknownEvent
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.text import encode_text

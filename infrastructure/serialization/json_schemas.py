@@ -4,7 +4,7 @@ from pathlib import Path
 
 import orjson
 
-from orderwright.application.submission import export_order_schema
+from orderwright.application.pipeline.submission import export_order_schema
 from orderwright.infrastructure.serialization.codec import event_schemas
 
 

@@ -11,9 +11,9 @@ from contextlib import ExitStack
 
 from msgspec import Struct
 
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import ShopApi
-from orderwright.application.webhook_signatures import InvalidSignature
+from orderwright.application.connectors.shops.api import ShopApi
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
+from orderwright.application.support.webhook_signatures import InvalidSignature
 
 
 class ShopContext(Struct, frozen=True):

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import orjson
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.infrastructure.simulator.call_types import (
     Call,
     Mutation,

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from threading import Lock
 
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.call_types import Call, Reply
 from orderwright.infrastructure.simulator.connection import Connection

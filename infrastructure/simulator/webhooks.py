@@ -7,7 +7,7 @@ import time
 from http.client import HTTPException
 from urllib.request import Request, urlopen
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.infrastructure.simulator.ledger import Ledger
 
 INTERVAL_S = 0.2

@@ -10,9 +10,9 @@ These functions read no settings and use only the connection that you pass. They
 from collections.abc import Callable
 from unicodedata import normalize
 
-from orderwright.application.intake.outbox_interface import OutboxStatus
-from orderwright.application.submission import parse_order
-from orderwright.application.submission.input_types import Document, to_json
+from orderwright.application.pipeline.intake.outbox_interface import OutboxStatus
+from orderwright.application.pipeline.submission import parse_order
+from orderwright.application.pipeline.submission.input_types import Document, to_json
 from orderwright.entrypoints.bootstrap import outbox_writer
 
 __all__ = ["OutboxStatus", "alembic_filter", "create_table", "status", "status_async", "submit", "submit_async"]

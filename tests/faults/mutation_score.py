@@ -34,15 +34,17 @@ SOURCES = """
     domain/process/returns/settlement.py domain/process/stock/allocation.py domain/process/edits/steps.py
     domain/process/stock/backorders.py domain/process/stock/parcel_contents.py domain/process/stock/sourcing.py
     domain/process/payments/steps.py domain/process/payments/refunds.py domain/process/stock/stock_losses.py
-    application/stock/count_stock.py application/orders/edit_order.py application/stock/incoming_stock.py
-    application/commands/stock_changes.py
+    application/back_office/stock/count_stock.py application/back_office/orders/edit_order.py
+    application/back_office/stock/incoming_stock.py application/pipeline/commands/stock_changes.py
 """
 TESTS = """
-    features unit/domain unit/application/commands unit/application/engine unit/application/orders
-    unit/application/projections unit/application/reconcile unit/application/reports unit/application/shipping
-    unit/application/stock integration/application/commands integration/application/engine
-    integration/application/orders integration/application/reports integration/application/shipping
-    integration/application/stock integration/domain/process/test_whole_order.py faults/recovery/test_custom_steps.py
+    features unit/domain unit/application/pipeline/commands unit/application/pipeline/engine
+    unit/application/back_office/orders unit/application/pipeline/projections unit/application/back_office/reconcile
+    unit/application/back_office/reports unit/application/back_office/shipping unit/application/back_office/stock
+    integration/application/pipeline/commands integration/application/pipeline/engine
+    integration/application/back_office/orders integration/application/back_office/reports
+    integration/application/back_office/shipping integration/application/back_office/stock
+    integration/domain/process/test_whole_order.py faults/recovery/test_custom_steps.py
     faults/recovery/test_providers.py
 """
 TEXT_METHODS = {"_summary", "__str__"}

@@ -21,7 +21,7 @@ def pipeline(orderwright_pipeline):  # noqa: F811
 @pytest.fixture
 def run_command(pipeline, monkeypatch, tmp_path):
     """Return a function that runs a command on the pipeline's database, checks its exit code and returns its output."""
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.chdir(tmp_path)
 
     def run(line, code=0):

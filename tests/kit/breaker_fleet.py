@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
-from orderwright.application.breakers.model import Breaker, Changed, Limits, State
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.model import Breaker, Changed, Limits, State
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable, Unavailable
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.kit.memory.breakers import MemoryBreakers

@@ -9,9 +9,9 @@ from collections import Counter
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.payments.refund_commands import WithdrawRefund
-from orderwright.application.shops.accept_lines import AcceptShopLines
-from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.back_office.payments.refund_commands import WithdrawRefund
+from orderwright.application.connectors.shops.accept_lines import AcceptShopLines
+from orderwright.application.connectors.shops.departed_goods import ConfirmGoodsLeft
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items

@@ -8,9 +8,9 @@ from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
-from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.settings.loader import load
-from orderwright.application.translations.catalogs import Catalogs
+from orderwright.application.back_office.customer_page.links import CustomerLinks
+from orderwright.application.back_office.translations.catalogs import Catalogs
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.mail import notifier

@@ -9,8 +9,8 @@ from datetime import UTC, datetime, timedelta
 from random import Random
 from typing import Any
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Meta
-from orderwright.application.projections.envelope import EventEnvelope, make_envelope
+from orderwright.application.pipeline.ports.store import AppendRequest, AppendResult, Meta
+from orderwright.application.pipeline.projections.envelope import EventEnvelope, make_envelope
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import process as processes

@@ -40,11 +40,11 @@ PEAK_MEMORY_ENV = "TEST_PEAK_MEMORY_FILE"
 SIMULATOR = "orderwright.infrastructure.simulator"
 """As the first argument, this runs the simulator's own command instead of the CLI."""
 PRELOADED = (
-    "orderwright.application.doctor",
-    "orderwright.application.engine.job_queue_repair",
-    "orderwright.application.intake.accept",
-    "orderwright.application.intake.submit_file",
-    "orderwright.application.settings.loader",
+    "orderwright.application.back_office.doctor",
+    "orderwright.application.pipeline.engine.job_queue_repair",
+    "orderwright.application.pipeline.intake.accept",
+    "orderwright.application.pipeline.intake.submit_file",
+    "orderwright.application.pipeline.settings.loader",
     "orderwright.entrypoints.bootstrap.dependency_container",
     "orderwright.entrypoints.bootstrap.doctor",
     "orderwright.entrypoints.bootstrap.order_intake",

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from orderwright.application.concurrency.greenlets import GreenletScheduler
+from orderwright.application.support.concurrency.greenlets import GreenletScheduler
 
 
 def submit_greenlet(scheduler: GreenletScheduler, function: Callable[[], Any]) -> Future[Any]:

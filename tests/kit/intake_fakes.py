@@ -4,10 +4,10 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from orderwright.application.intake.accept import Intake
-from orderwright.application.ports.messaging import Inbound
-from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
-from orderwright.application.submission import OrderSubmission, encode_order, parse_order
+from orderwright.application.pipeline.intake.accept import Intake
+from orderwright.application.pipeline.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.store import AppendRequest, AppendResult, LeaseOwner
+from orderwright.application.pipeline.submission import OrderSubmission, encode_order, parse_order
 from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

@@ -16,8 +16,8 @@ from datetime import timedelta
 
 import psycopg
 
-from orderwright.application.leases.manager import Lease, LeaseManager
-from orderwright.application.ports.leases import LeaseLost, LeaseStore, LeaseTaken
+from orderwright.application.pipeline.leases.manager import Lease, LeaseManager
+from orderwright.application.pipeline.ports.leases import LeaseLost, LeaseStore, LeaseTaken
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import build_config

@@ -4,7 +4,7 @@ import logging
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from orderwright.application.diagnostics.logger import Logger
+from orderwright.application.support.diagnostics.logger import Logger
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec import json, structs
 
-from orderwright.application.submission import OrderSubmission
+from orderwright.application.pipeline.submission import OrderSubmission
 from orderwright.domain import order as orders
 from orderwright.domain.personal import Person, Sealed
 from orderwright.domain.values import Address, Money, OrderLine, Units

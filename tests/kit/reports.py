@@ -3,9 +3,9 @@
 from datetime import UTC, date
 from decimal import Decimal
 
-from orderwright.application.reports.movements import movement_rows
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.sales import sales_rows
+from orderwright.application.back_office.reports.movements import movement_rows
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.sales import sales_rows
 
 ALL_DAYS = Period(date(2000, 1, 1), date(2100, 1, 1), UTC)
 

@@ -4,7 +4,7 @@ from contextlib import closing, suppress
 from random import Random
 
 from orderwright import commands as c
-from orderwright.application.payments.refund_commands import WithdrawRefund
+from orderwright.application.back_office.payments.refund_commands import WithdrawRefund
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, Service, SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items

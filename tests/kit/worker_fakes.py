@@ -4,10 +4,10 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from orderwright.application.breakers.model import Breaker, State
-from orderwright.application.breakers.worker_interfaces import AllClosed
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.engine.order_runner import Call
+from orderwright.application.pipeline.breakers.model import Breaker, State
+from orderwright.application.pipeline.breakers.worker_interfaces import AllClosed
+from orderwright.application.pipeline.engine.order_runner import Call
+from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import (
     BreakerOpen,

@@ -2,8 +2,8 @@
 
 import inspect
 
-from orderwright.application.api.operation import RAW_BODY, Operation
-from orderwright.application.api.routes import OPERATIONS, RESOURCES
+from orderwright.application.back_office.api.operation import RAW_BODY, Operation
+from orderwright.application.back_office.api.routes import OPERATIONS, RESOURCES
 from tools.reference.markdown import table
 
 

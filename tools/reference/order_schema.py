@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from orderwright.application.submission.schema import OrderSubmission
+from orderwright.application.pipeline.submission.schema import OrderSubmission
 from tools.reference.markdown import code_list, table
 
 Schema = Mapping[str, Any]

@@ -2,8 +2,8 @@
 
 from msgspec.structs import fields
 
-from orderwright.application.outgoing_webhooks.event_types import EVENT_TYPES
-from orderwright.application.outgoing_webhooks.events.base import Line, payload_type
+from orderwright.application.back_office.outgoing_webhooks.event_types import EVENT_TYPES
+from orderwright.application.back_office.outgoing_webhooks.events.base import Line, payload_type
 from tools.reference.markdown import prose, table, type_name
 
 

@@ -9,8 +9,8 @@ that, the pause doubles until it reaches the normal interval.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from orderwright.application.doctor import Check, integrity, run_check
-from orderwright.application.doctor.findings import Finding
+from orderwright.application.back_office.doctor import Check, integrity, run_check
+from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.workers.alerts.throttling import MIN_DURATION
 
 HOUR_S = 3_600.0

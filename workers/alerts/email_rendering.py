@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from textwrap import shorten
 
-from orderwright.application.diagnostics.log_fields import printable
-from orderwright.application.doctor.findings import Finding, check_title
-from orderwright.application.ports.alerts import AlertChannel, DailyStats
-from orderwright.application.queries.display_formatting import counted, format_money
+from orderwright.application.back_office.doctor.findings import Finding, check_title
+from orderwright.application.pipeline.ports.alerts import AlertChannel, DailyStats
+from orderwright.application.pipeline.queries.display_formatting import counted, format_money
+from orderwright.application.support.diagnostics.log_fields import printable
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.throttling import DAY, AlertEmail, AlertState, TrackedAlert, record_scan

@@ -18,13 +18,13 @@ from threading import Lock, Thread
 
 import msgspec
 
-from orderwright.application.concurrency.polling import PollingLoop
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.leases.manager import Lease, LeaseManager
-from orderwright.application.ports.alerts import AlertChannel, DailyStats
-from orderwright.application.user_calls.failures import format_frames
+from orderwright.application.pipeline.leases.manager import Lease, LeaseManager
+from orderwright.application.pipeline.ports.alerts import AlertChannel, DailyStats
+from orderwright.application.support.concurrency.polling import PollingLoop
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.user_calls.failures import format_frames
 from orderwright.domain.errors import Misconfigured, OrderwrightError, StoreUnavailable, Transient
 from orderwright.workers.alerts import throttling
 from orderwright.workers.alerts.email_rendering import render_email

@@ -10,16 +10,16 @@ from collections.abc import Callable, Mapping
 from datetime import timedelta
 from hashlib import sha256
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.polling import PollingLoop
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.intake.accept import Origin
-from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
-from orderwright.application.intake.outcomes import Refused
-from orderwright.application.ports.dead_letters import RejectedMessage
-from orderwright.application.ports.messaging import INTAKE_QUEUE
-from orderwright.application.submission import Refusal, parse_order
+from orderwright.application.pipeline.intake.accept import Origin
+from orderwright.application.pipeline.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
+from orderwright.application.pipeline.intake.outcomes import Refused
+from orderwright.application.pipeline.ports.dead_letters import RejectedMessage
+from orderwright.application.pipeline.ports.messaging import INTAKE_QUEUE
+from orderwright.application.pipeline.submission import Refusal, parse_order
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.polling import PollingLoop
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.consumer import STOP_TIMEOUT_S, Acceptor, IntakeConsumer, redact_card_data
 

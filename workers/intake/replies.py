@@ -18,13 +18,19 @@ from contextlib import suppress
 from queue import Empty, Full, Queue
 from typing import NamedTuple, Protocol
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.intake.outcomes import Outcome
-from orderwright.application.intake.reply_codec import encode_outcome
-from orderwright.application.ports.messaging import QUEUE_PREFIX, REPLY_QUEUE_PREFIX, Inbound, Outbound, Publisher
+from orderwright.application.pipeline.intake.outcomes import Outcome
+from orderwright.application.pipeline.intake.reply_codec import encode_outcome
+from orderwright.application.pipeline.ports.messaging import (
+    QUEUE_PREFIX,
+    REPLY_QUEUE_PREFIX,
+    Inbound,
+    Outbound,
+    Publisher,
+)
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.failpoints import reach
+from orderwright.application.support.diagnostics.logger import get_logger
 
 log = get_logger()
 

@@ -12,12 +12,12 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from http import HTTPStatus
 
-from orderwright.application.breakers import model
-from orderwright.application.breakers.local_state import CallWindow
-from orderwright.application.breakers.model import Limits, State
-from orderwright.application.breakers.state_machine import apply
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.ports.outgoing_webhooks import Delivery, Response
+from orderwright.application.pipeline.breakers import model
+from orderwright.application.pipeline.breakers.local_state import CallWindow
+from orderwright.application.pipeline.breakers.model import Limits, State
+from orderwright.application.pipeline.breakers.state_machine import apply
+from orderwright.application.pipeline.ports.outgoing_webhooks import Delivery, Response
+from orderwright.application.support.concurrency.randomness import default_rng
 
 LIMITS = Limits(permits=1, release_floor=20.0, doubling_s=2.0, burst_s=1.0, pause_cap_s=3_600.0)
 MAX_UNAVAILABLE = 5

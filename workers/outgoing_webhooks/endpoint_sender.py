@@ -12,20 +12,20 @@ from hashlib import sha256
 from http import HTTPStatus
 from threading import Event, Semaphore
 
-from orderwright.application.breakers.model import State
-from orderwright.application.concurrency.randomness import default_rng
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.engine.retry import RetryPolicy
-from orderwright.application.feed.reader import type_names
-from orderwright.application.leases.manager import Lease
-from orderwright.application.outgoing_webhooks.event_types import matching_types
-from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
-from orderwright.application.outgoing_webhooks.signing import decrypt_secrets, send_signed
-from orderwright.application.ports import outgoing_webhooks
-from orderwright.application.ports.dead_letters import DeadLetterStore, RejectedMessage
-from orderwright.application.ports.encryption import Decryptor
-from orderwright.application.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.back_office.outgoing_webhooks.event_types import matching_types
+from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder
+from orderwright.application.back_office.outgoing_webhooks.signing import decrypt_secrets, send_signed
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.engine.retry import RetryPolicy
+from orderwright.application.pipeline.feed.reader import type_names
+from orderwright.application.pipeline.leases.manager import Lease
+from orderwright.application.pipeline.ports import outgoing_webhooks
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterStore, RejectedMessage
+from orderwright.application.pipeline.ports.encryption import Decryptor
+from orderwright.application.pipeline.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.support.concurrency.randomness import default_rng
+from orderwright.application.support.diagnostics.failpoints import reach
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker, indicates_outage
 
 log = get_logger()

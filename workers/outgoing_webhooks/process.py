@@ -14,15 +14,15 @@ from contextlib import closing, suppress
 from datetime import timedelta
 from threading import Event, Thread
 
-from orderwright.application.concurrency.polling import PollingLoop
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.feed.subscriptions import lease_name
-from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener
-from orderwright.application.ports.leases import LeaseLost, LeaseTaken
-from orderwright.application.ports.outgoing_webhooks import Endpoint
+from orderwright.application.pipeline.feed.subscriptions import lease_name
+from orderwright.application.pipeline.leases.manager import LeaseManager
+from orderwright.application.pipeline.ports.append_listener import MAX_SLEEP_S, AppendListener
+from orderwright.application.pipeline.ports.leases import LeaseLost, LeaseTaken
+from orderwright.application.pipeline.ports.outgoing_webhooks import Endpoint
+from orderwright.application.support.concurrency.polling import PollingLoop
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.outgoing_webhooks.endpoint_sender import EndpointSender, SenderDependencies
 

@@ -14,12 +14,12 @@ import time
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
-from orderwright.application.ports.projector import AdvanceResult, Projections
+from orderwright.application.pipeline.leases.balancer import PartitionBalancer
+from orderwright.application.pipeline.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.pipeline.ports.projector import AdvanceResult, Projections
+from orderwright.application.support.concurrency.backoff import Backoff
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Transient
 
 log = get_logger()

@@ -1,6 +1,6 @@
 """The step worker: it claims jobs, passes them to the engine, and calls the external services.
 
-`application.engine` describes a job's states, and what follows a conflict, a lost lease or a lost response.
+`application.pipeline.engine` describes a job's states, and what follows a conflict, a lost lease or a lost response.
 
 The database is the only queue, and a worker remembers no job that it has not claimed. It takes its next job like this:
 

@@ -20,7 +20,7 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from orderwright.application.ports.health_queries import LimitCause
+    from orderwright.application.pipeline.ports.health_queries import LimitCause
 
 MIN_WINDOW_S = 0.3
 MIN_SAMPLES = 5  # per operation and window, for a usable median

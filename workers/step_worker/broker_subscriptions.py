@@ -11,7 +11,7 @@ worker unsubscribes from a step's queue in two cases:
 
 from collections.abc import Callable, Iterable
 
-from orderwright.application.ports.messaging import Consumer
+from orderwright.application.pipeline.ports.messaging import Consumer
 from orderwright.domain.process.core.jobs import Step
 
 

@@ -15,11 +15,11 @@ from queue import Empty, Queue
 
 from msgspec import Struct
 
-from orderwright.application.concurrency.greenlets import GreenletScheduler
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.engine.order_runner import Call
-from orderwright.application.ports.health_queries import LimitCause
-from orderwright.application.user_calls.django_support import close_old_connections
+from orderwright.application.pipeline.engine.order_runner import Call
+from orderwright.application.pipeline.ports.health_queries import LimitCause
+from orderwright.application.support.concurrency.greenlets import GreenletScheduler
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.user_calls.django_support import close_old_connections
 from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison, RateLimited
 from orderwright.domain.outside import Answer
 from orderwright.domain.process.steps.definitions import DEPENDENCY
@@ -264,7 +264,10 @@ class ThreadCallPool(CallPool):
 
 
 class GreenletCallPool(CallPool):
-    """Greenlet pool for adapters that block only through `application.concurrency.greenlets`. Pools share one thread."""
+    """Greenlet pool for adapters that block only through `application.support.concurrency.greenlets`.
+
+    Pools share one thread.
+    """
 
     def __init__(self, dependency: str, work: CallerLoop, scheduler: GreenletScheduler) -> None:
         super().__init__(dependency, work)

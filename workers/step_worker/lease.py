@@ -8,10 +8,10 @@ import threading
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.leases.manager import boot_clock
-from orderwright.application.ports.store import LeaseOwner, LeaseOwnerRegistry
+from orderwright.application.pipeline.leases.manager import boot_clock
+from orderwright.application.pipeline.ports.store import LeaseOwner, LeaseOwnerRegistry
+from orderwright.application.support.diagnostics.failpoints import reach
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import StoreUnavailable
 
 log = get_logger()

@@ -3,7 +3,7 @@
 from collections import Counter
 from functools import partial
 
-from orderwright.application.breakers.model import State
+from orderwright.application.pipeline.breakers.model import State
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import JobFilter, Queue, jobs_calling, jobs_not_calling
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from orderwright.application.engine.wakeups import WakeUpSender
-from orderwright.application.ports.messaging import Consumer, Inbound, Publisher, WakeUpBatch
+from orderwright.application.pipeline.engine.wakeups import WakeUpSender
+from orderwright.application.pipeline.ports.messaging import Consumer, Inbound, Publisher, WakeUpBatch
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.mailbox import WakeUp

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from orderwright.application.engine.retry import RetryTable
+from orderwright.application.pipeline.engine.retry import RetryTable
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from queue import Full, Queue
 
-from orderwright.application.concurrency.threads import OwnThread
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
+from orderwright.application.support.concurrency.threads import OwnThread
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 
 log = get_logger()

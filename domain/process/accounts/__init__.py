@@ -4,7 +4,7 @@ Every amount is a pure function of an `OrderView`, in minor units. `payments` de
 An order has two accounts. Orderwright moves the money of the *gateway account*. It only records that of the *outside
 account*: gift cards, invoices, cash on delivery and payments in a connected shop. Outside money pays for the first goods.
 A connected shop reports an order's payment, unless the order `is_paid_later`. Orderwright then keeps that record as for
-a direct order. `application/shops/later_payments.py` decides which applies.
+a direct order. `application/connectors/shops/later_payments.py` decides which applies.
 
 Reading order:
 

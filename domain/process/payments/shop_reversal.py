@@ -1,8 +1,8 @@
 """Reverse a payment that staff marked in a connected shop by mistake.
 
 The shop's parts of `settled` become promised, and Orderwright takes over their record, as for an invoice. Neither platform
-can forget a payment, so later reads ignore it (`application/shops/later_payments.py`), and staff record the real one here.
-An order that was imported as paid also waits for that payment.
+can forget a payment, so later reads ignore it (`application/connectors/shops/later_payments.py`), and staff record the
+real one here. An order that was imported as paid also waits for that payment.
 """
 
 from msgspec.structs import replace

@@ -6,7 +6,7 @@ An order belongs to one provider of each service (`core/providers.py`). Before a
 | The order's provider is | The order has there | The worker |
 |---|---|---|
 | The worker's | Anything | Runs the job |
-| Not compared yet | Anything | Compares them first (`application/engine/provider_tracker.py`) |
+| Not compared yet | Anything | Compares them first (`application/pipeline/engine/provider_tracker.py`) |
 | Another one | No unfinished work | Assigns the order to its own provider, and runs the job |
 | Another one | Unfinished work | Makes the order wait, and lists it for staff |
 

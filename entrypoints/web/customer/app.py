@@ -22,9 +22,9 @@ from werkzeug import Request, Response
 from werkzeug.exceptions import HTTPException
 from werkzeug.utils import redirect
 
-from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
-from orderwright.application.customer_page.orders import CustomerOrders, OpenedOrder
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.back_office.customer_page.links import CustomerLinks, redact_tokens
+from orderwright.application.back_office.customer_page.orders import CustomerOrders, OpenedOrder
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.order import Service
 from orderwright.domain.returns import ReturnReason

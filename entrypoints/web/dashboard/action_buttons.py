@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from orderwright.application.orders.order_detail import OrderDetail
-from orderwright.application.payments.corrections import reversible_payments
+from orderwright.application.back_office.orders.order_detail import OrderDetail
+from orderwright.application.back_office.payments.corrections import reversible_payments
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import HoldReason

@@ -20,8 +20,8 @@ from urllib.parse import quote, urlsplit
 from werkzeug import Request, Response
 from werkzeug.utils import redirect
 
-from orderwright.application.loopback import is_loopback
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.loopback import is_loopback
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.passwords import verify_password
 from orderwright.entrypoints.web.dashboard.responses import ResponseBuilder

@@ -3,9 +3,9 @@
 from dataclasses import replace
 from functools import partial
 
-from orderwright.application.files.text_files import MemoryFile
-from orderwright.application.shipping.batch_shipping import BatchShipper
-from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper
+from orderwright.application.back_office.shipping.shipment_csv import read_shipments
+from orderwright.application.support.files.text_files import MemoryFile
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.entrypoints.web.dashboard.form_parsing import upload_encoding
 from orderwright.entrypoints.web.dashboard.pick_list import shipping_page

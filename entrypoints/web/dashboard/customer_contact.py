@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from orderwright.application.orders.change_contact import ChangeContact
-from orderwright.application.orders.emails import ResendEmail
+from orderwright.application.back_office.orders.change_contact import ChangeContact
+from orderwright.application.back_office.orders.emails import ResendEmail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import ContactChanged

@@ -1,7 +1,7 @@
 """What staff do about the customer's page: pass on its link, and lift a lockout after wrong postal codes."""
 
-from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.customer_page.orders import MAX_ATTEMPTS, attempts_key, has_link_expired
+from orderwright.application.back_office.customer_page.links import CustomerLinks
+from orderwright.application.back_office.customer_page.orders import MAX_ATTEMPTS, attempts_key, has_link_expired
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.roles import Role

@@ -9,12 +9,12 @@ from functools import partial
 
 from werkzeug import Request
 
-from orderwright.application.dead_letters import Outcome, parse_filter
-from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.dead_letters.dry_run import DryRunResult
-from orderwright.application.dead_letters.search import DeadLetterSearch, needs_error_text
-from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
-from orderwright.application.queries.job_descriptions import describe_key
+from orderwright.application.pipeline.dead_letters import Outcome, parse_filter
+from orderwright.application.pipeline.dead_letters.decisions import Operator
+from orderwright.application.pipeline.dead_letters.dry_run import DryRunResult
+from orderwright.application.pipeline.dead_letters.search import DeadLetterSearch, needs_error_text
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
+from orderwright.application.pipeline.queries.job_descriptions import describe_key
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.core.jobs import JobKey, Step

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from itertools import islice
 
-from orderwright.application.commands.command import OrderCommand
-from orderwright.application.shipping.batch_types import MAX_BATCH
-from orderwright.application.shops.departure_answers import answer
+from orderwright.application.back_office.shipping.batch_types import MAX_BATCH
+from orderwright.application.connectors.shops.departure_answers import answer
+from orderwright.application.pipeline.commands.command import OrderCommand
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id

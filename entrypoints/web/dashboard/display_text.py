@@ -4,11 +4,11 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from orderwright.application.orders.order_status import has_undelivered
-from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.query_interface import Problem
-from orderwright.application.queries.display_formatting import STEPS, describe_service, in_words, spaced
-from orderwright.application.queries.job_descriptions import describe_job, describe_key
+from orderwright.application.back_office.orders.order_status import has_undelivered
+from orderwright.application.pipeline.projections.order_summary import OrderSummary
+from orderwright.application.pipeline.projections.query_interface import Problem
+from orderwright.application.pipeline.queries.display_formatting import STEPS, describe_service, in_words, spaced
+from orderwright.application.pipeline.queries.job_descriptions import describe_job, describe_key
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import CancelReason, SettledElsewhere
 from orderwright.domain.outside_text import PLACEHOLDER

@@ -8,13 +8,13 @@ from typing import TypeVar
 
 from werkzeug import Request
 
-from orderwright.application.amounts import parse_major_units
-from orderwright.application.commands.repetitions import GeneratedKey
-from orderwright.application.commands.validation import one_of
-from orderwright.application.files.text_files import EXCEL_ENCODINGS
-from orderwright.application.submission import parse_note
-from orderwright.application.submission.refusal import Refusal
-from orderwright.application.time_input import parse_date
+from orderwright.application.pipeline.amounts import parse_major_units
+from orderwright.application.pipeline.commands.repetitions import GeneratedKey
+from orderwright.application.pipeline.commands.validation import one_of
+from orderwright.application.pipeline.submission import parse_note
+from orderwright.application.pipeline.submission.refusal import Refusal
+from orderwright.application.support.files.text_files import EXCEL_ENCODINGS
+from orderwright.application.support.time_input import parse_date
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.entrypoints.web.dashboard.formatting import money

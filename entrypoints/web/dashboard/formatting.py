@@ -9,8 +9,8 @@ from functools import lru_cache
 from babel import Locale
 from babel.dates import format_date
 
-from orderwright.application.queries import locale_formatting
-from orderwright.application.queries.display_formatting import format_money
+from orderwright.application.pipeline.queries import locale_formatting
+from orderwright.application.pipeline.queries.display_formatting import format_money
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.text import LineValue, TextValue, Wording, name_of, render
 

@@ -3,9 +3,9 @@
 from datetime import date
 from functools import partial
 
-from orderwright.application.projections.query_interface import DeliveryRow
-from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
-from orderwright.application.time_input import parse_date
+from orderwright.application.back_office.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
+from orderwright.application.pipeline.projections.query_interface import DeliveryRow
+from orderwright.application.support.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
 from orderwright.domain.text import Text, are, plural

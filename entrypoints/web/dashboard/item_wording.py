@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from orderwright.application.attention.source import AttentionItem
-from orderwright.application.queries.display_formatting import describe_service
+from orderwright.application.back_office.attention.source import AttentionItem
+from orderwright.application.pipeline.queries.display_formatting import describe_service
 from orderwright.domain.process.core.attention_item import ActionName, Kind
 from orderwright.domain.text import values_of
 from orderwright.entrypoints.web.dashboard.views import RequestContext

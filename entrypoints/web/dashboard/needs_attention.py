@@ -5,10 +5,10 @@ The operator can dismiss a problem, or record a refund that staff made outside O
 
 from collections.abc import Sequence
 
-from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed, why_indivisible
-from orderwright.application.attention.source import AttentionItem
-from orderwright.application.commands.validation import one_of
-from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
+from orderwright.application.back_office.attention.commands import DismissItem, SettleMoneyOwed, why_indivisible
+from orderwright.application.back_office.attention.source import AttentionItem
+from orderwright.application.back_office.doctor.pipeline_overview import NORMAL_LAG_S
+from orderwright.application.pipeline.commands.validation import one_of
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.core.attention_item import ActionName, Item, Kind

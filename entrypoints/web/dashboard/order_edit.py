@@ -6,9 +6,9 @@ from functools import partial
 
 from werkzeug import Request
 
-from orderwright.application.commands.result import Effect, OrderChanged
-from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
+from orderwright.application.back_office.orders.edit_order import EditOrder
+from orderwright.application.pipeline.commands.result import Effect, OrderChanged
+from orderwright.application.pipeline.submission.schema import MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
 from orderwright.domain.order.cancellation import open_units

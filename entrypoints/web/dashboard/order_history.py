@@ -17,11 +17,11 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
-from orderwright.application.orders.emails import describe_email
-from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
-from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.queries.display_formatting import format_duration
-from orderwright.application.queries.job_descriptions import describe_job
+from orderwright.application.back_office.orders.emails import describe_email
+from orderwright.application.back_office.orders.order_detail import OrderDetail, OrderEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
+from orderwright.application.pipeline.queries.display_formatting import format_duration
+from orderwright.application.pipeline.queries.job_descriptions import describe_job
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments

@@ -1,6 +1,6 @@
 """The form that changes the personalization of an order's lines, its note and its gift message."""
 
-from orderwright.application.orders.change_texts import ChangeTexts
+from orderwright.application.back_office.orders.change_texts import ChangeTexts
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

@@ -2,7 +2,7 @@
 
 from typing import get_args
 
-from orderwright.application.ports.outgoing_webhooks import DeliveryState
+from orderwright.application.pipeline.ports.outgoing_webhooks import DeliveryState
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route
 

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from itertools import islice
 
-from orderwright.application.shipping.batch_types import MAX_BATCH, check_batch_size, parse_parcel
-from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
-from orderwright.application.shipping.overdue_parcels import cash_of, consequences, outcome_command
+from orderwright.application.back_office.shipping.batch_types import MAX_BATCH, check_batch_size, parse_parcel
+from orderwright.application.back_office.shipping.commands import DeliveryOutcome, RecordDelivery
+from orderwright.application.back_office.shipping.overdue_parcels import cash_of, consequences, outcome_command
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.text import Text

@@ -11,13 +11,13 @@ from typing import Any
 
 from werkzeug import Response
 
-from orderwright.application.commands.command import OrderCommand
-from orderwright.application.commands.result import Status
-from orderwright.application.shipping import packer_question, packing
-from orderwright.application.shipping.barcodes import matching_skus
-from orderwright.application.shipping.batch_types import Selection
-from orderwright.application.shipping.pick_list import order_texts
-from orderwright.application.stock.products import line_names
+from orderwright.application.back_office.shipping import packer_question, packing
+from orderwright.application.back_office.shipping.barcodes import matching_skus
+from orderwright.application.back_office.shipping.batch_types import Selection
+from orderwright.application.back_office.shipping.pick_list import order_texts
+from orderwright.application.back_office.stock.products import line_names
+from orderwright.application.pipeline.commands.command import OrderCommand
+from orderwright.application.pipeline.commands.result import Status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView

@@ -1,6 +1,11 @@
 """The forms that reverse a recorded payment or keep its excess."""
 
-from orderwright.application.payments.corrections import SHOP_PAYMENT, KeepExcess, ReversePayment, reversible_payments
+from orderwright.application.back_office.payments.corrections import (
+    SHOP_PAYMENT,
+    KeepExcess,
+    ReversePayment,
+    reversible_payments,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.payments.shop_reversal import marked_payment
 from orderwright.entrypoints.web.dashboard.form_parsing import note

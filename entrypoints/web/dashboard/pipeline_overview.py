@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.application.projections.query_interface import Rate
+from orderwright.application.pipeline.projections.query_interface import Rate
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 

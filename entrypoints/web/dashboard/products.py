@@ -5,7 +5,7 @@ from dataclasses import replace
 import orjson
 from werkzeug import Response
 
-from orderwright.application.orders.order_detail import OrderDetail
+from orderwright.application.back_office.orders.order_detail import OrderDetail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.entrypoints.web.dashboard.roles import Role

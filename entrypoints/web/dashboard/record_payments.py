@@ -10,10 +10,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from orderwright.application.commands.result import ConfirmationRequired, Effect, EffectChanged
-from orderwright.application.payments.commands import Collection, CollectPayment
-from orderwright.application.queries.display_formatting import counted
-from orderwright.application.submission import parse_note
+from orderwright.application.back_office.payments.commands import Collection, CollectPayment
+from orderwright.application.pipeline.commands.result import ConfirmationRequired, Effect, EffectChanged
+from orderwright.application.pipeline.queries.display_formatting import counted
+from orderwright.application.pipeline.submission import parse_note
 from orderwright.domain.errors import CommandRefused, reason_text
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from enum import StrEnum
 
-from orderwright.application.payments.refund_commands import DecideRefund, RefundOrder, WithdrawRefund
+from orderwright.application.back_office.payments.refund_commands import DecideRefund, RefundOrder, WithdrawRefund
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView

@@ -6,11 +6,11 @@ from itertools import chain
 
 from werkzeug import Response
 
-from orderwright.application.files.csv_export import csv_chunks
-from orderwright.application.reports.movements import movement_rows
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.period_reports import REPORTS
-from orderwright.application.reports.sales_summary import Limit, summarize_sales
+from orderwright.application.back_office.reports.movements import movement_rows
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.period_reports import REPORTS
+from orderwright.application.back_office.reports.sales_summary import Limit, summarize_sales
+from orderwright.application.support.files.csv_export import csv_chunks
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.roles import Role

@@ -23,9 +23,9 @@ from werkzeug.exceptions import NotFound
 from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
-from orderwright.application.files.html_templates import html_environment
-from orderwright.application.files.text_files import EXCEL_ENCODINGS
-from orderwright.application.queries.display_formatting import counted, format_duration
+from orderwright.application.pipeline.queries.display_formatting import counted, format_duration
+from orderwright.application.support.files.html_templates import html_environment
+from orderwright.application.support.files.text_files import EXCEL_ENCODINGS
 from orderwright.domain.text import name_of
 from orderwright.domain.values import major_units
 from orderwright.entrypoints.web.dashboard import display_text, formatting

@@ -9,9 +9,9 @@ from werkzeug import Request, Response
 from werkzeug.exceptions import Forbidden
 from werkzeug.utils import redirect
 
-from orderwright.application.commands.validation import one_of
-from orderwright.application.returns import commands, lost_and_damaged_parcels
-from orderwright.application.returns.settlement import SettlingCommand
+from orderwright.application.back_office.returns import commands, lost_and_damaged_parcels
+from orderwright.application.back_office.returns.settlement import SettlingCommand
+from orderwright.application.pipeline.commands.validation import one_of
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView

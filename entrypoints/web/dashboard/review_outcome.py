@@ -3,7 +3,7 @@
 What a worker does later, such as a refund at the gateway, is in the command's `Effect` instead.
 """
 
-from orderwright.application.commands.command import Transition
+from orderwright.application.pipeline.commands.command import Transition
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts.balance import balance

@@ -7,9 +7,9 @@ matched an ID or a tracking number appears in a URL.
 from contextlib import suppress
 from dataclasses import replace
 
-from orderwright.application.orders.order_list import MAX_TEXT_LENGTH
-from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
-from orderwright.application.shipping.parcel_references import parse_reference
+from orderwright.application.back_office.orders.order_list import MAX_TEXT_LENGTH
+from orderwright.application.back_office.shipping.parcel_references import parse_reference
+from orderwright.application.pipeline.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id

@@ -4,11 +4,11 @@ from typing import Any
 
 from werkzeug import Response
 
-from orderwright.application.commands.result import EffectChanged
-from orderwright.application.ports.settings_store import StaleVersion
-from orderwright.application.queries.audit_log import AuditRecord
-from orderwright.application.settings.editor import Values, assign, differences, format_differences, remove
-from orderwright.application.settings.runtime_settings import setting_descriptions
+from orderwright.application.pipeline.commands.result import EffectChanged
+from orderwright.application.pipeline.ports.settings_store import StaleVersion
+from orderwright.application.pipeline.queries.audit_log import AuditRecord
+from orderwright.application.pipeline.settings.editor import Values, assign, differences, format_differences, remove
+from orderwright.application.pipeline.settings.runtime_settings import setting_descriptions
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.form_parsing import required_reason

@@ -2,9 +2,9 @@
 
 from functools import partial
 
-from orderwright.application.shops import older_orders
-from orderwright.application.shops.accept_lines import AcceptShopLines, Difference
-from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.connectors.shops import older_orders
+from orderwright.application.connectors.shops.accept_lines import AcceptShopLines, Difference
+from orderwright.application.connectors.shops.departed_goods import ConfirmGoodsLeft
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.shops.changes import (
     departure_questions,

@@ -10,12 +10,12 @@ from urllib.parse import parse_qsl, urlencode
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.result import Effect
-from orderwright.application.commands.stock_command import StockCommand
-from orderwright.application.projections.query_interface import DeliveryRow, StockRow
-from orderwright.application.stock.commands import AdjustStock, ReceiveRest, ReceiveStock
-from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.time_input import parse_time_of_day
+from orderwright.application.back_office.stock.commands import AdjustStock, ReceiveRest, ReceiveStock
+from orderwright.application.back_office.stock.count_stock import CountStock
+from orderwright.application.pipeline.commands.result import Effect
+from orderwright.application.pipeline.commands.stock_command import StockCommand
+from orderwright.application.pipeline.projections.query_interface import DeliveryRow, StockRow
+from orderwright.application.support.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines

@@ -4,8 +4,8 @@ from itertools import islice
 
 from werkzeug import Response
 
-from orderwright.application.commands.stock_command import check_warehouse
-from orderwright.application.stock.movement_history import EXPORT_COLUMNS, export_row
+from orderwright.application.back_office.stock.movement_history import EXPORT_COLUMNS, export_row
+from orderwright.application.pipeline.commands.stock_command import check_warehouse
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download

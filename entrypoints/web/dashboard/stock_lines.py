@@ -17,16 +17,12 @@ from typing import cast
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.result import SUMMARY_LINES, EffectChanged
-from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
-from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
-from orderwright.application.files.xlsx_reader import table_lines
-from orderwright.application.stock.commands import ReceiveStock, similar_deliveries
-from orderwright.application.stock.count_batches import CountedSku, CountRun
-from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.stock.products import save_names
-from orderwright.application.stock.stock_csv import (
+from orderwright.application.back_office.stock.commands import ReceiveStock, similar_deliveries
+from orderwright.application.back_office.stock.count_batches import CountedSku, CountRun
+from orderwright.application.back_office.stock.count_file import CountFile
+from orderwright.application.back_office.stock.count_stock import CountStock
+from orderwright.application.back_office.stock.products import save_names
+from orderwright.application.back_office.stock.stock_csv import (
     NAME,
     ColumnNames,
     StockTable,
@@ -36,6 +32,10 @@ from orderwright.application.stock.stock_csv import (
     product_names,
     skip_totals,
 )
+from orderwright.application.pipeline.commands.result import SUMMARY_LINES, EffectChanged
+from orderwright.application.pipeline.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
+from orderwright.application.support.files.text_files import MemoryFile, TextLines, UnreadableTextError
+from orderwright.application.support.files.xlsx_reader import table_lines
 from orderwright.domain.errors import CommandRefused, Transient, reason_text
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id

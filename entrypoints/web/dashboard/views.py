@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from werkzeug import Request, Response
 
-from orderwright.application.concurrency.ttl_cache import TtlCache
-from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
-from orderwright.application.orders.order_detail import OrderDetail
-from orderwright.application.payments.corrections import read_open_excess
+from orderwright.application.back_office.doctor.pipeline_overview import SHORT_TTL_S
+from orderwright.application.back_office.orders.order_detail import OrderDetail
+from orderwright.application.back_office.payments.corrections import read_open_excess
+from orderwright.application.support.concurrency.ttl_cache import TtlCache
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView
@@ -23,7 +23,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 if TYPE_CHECKING:
-    from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+    from orderwright.application.back_office.shipping.label_and_slip_batches import PrintBatchBuilder
 
 
 class Caches:

@@ -13,8 +13,8 @@ from urllib.parse import urlencode
 
 from msgspec.structs import replace
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.ports.shipping_labels import CarrierShipments, RateSurvey
+from orderwright.application.pipeline.ports.shipping_labels import CarrierShipments, RateSurvey
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
 from orderwright.domain.outside_text import ExplainedRefusal, is_address_code, is_code, quote

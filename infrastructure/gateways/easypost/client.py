@@ -9,7 +9,7 @@ from uuid import uuid4
 import orjson
 from pydantic import BaseModel, JsonValue, ValidationError
 
-from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import InsufficientFunds, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.shipping import LabelDocument, LabelMediaType
 from orderwright.infrastructure.gateways.connection import HttpResponse

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlencode
 
-from orderwright.application.ports.shipping_labels import CarrierShipments
+from orderwright.application.pipeline.ports.shipping_labels import CarrierShipments
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import ListedCall
 from orderwright.infrastructure.gateways.connection import is_body_too_large

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from orderwright.application.concurrency.ttl_cache import TtlCache
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.ports.incoming_webhooks import WebhookSource
-from orderwright.application.settings.shipping_settings import ProductSettings
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookSource
+from orderwright.application.pipeline.settings.shipping_settings import ProductSettings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.concurrency.ttl_cache import TtlCache
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 from pydantic import ValidationError
 
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
-from orderwright.application.webhook_signatures import InvalidSignature
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.support.webhook_signatures import InvalidSignature
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.gateways.easypost.objects import Name, ObjectId
 from orderwright.infrastructure.gateways.responses import ResponseModel

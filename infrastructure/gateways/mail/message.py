@@ -14,7 +14,7 @@ from email.message import EmailMessage
 from email.policy import SMTP, SMTPUTF8
 from hashlib import sha256
 
-from orderwright.application.email_addresses import Mailbox, mailbox
+from orderwright.application.support.email_addresses import Mailbox, mailbox
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.shipping import LabelDocument

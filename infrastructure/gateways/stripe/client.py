@@ -16,8 +16,8 @@ from uuid import uuid4
 
 from pydantic import BaseModel, ValidationError
 
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import (
     Incident,
     Misconfigured,

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
-from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.stripe import call_history, payment_state, settlement, webhook_events

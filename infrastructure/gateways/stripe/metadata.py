@@ -16,8 +16,8 @@ import re
 from collections.abc import Mapping
 from hashlib import sha256
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.ports.payment_bindings import InstallationRecord, PaymentBindings
+from orderwright.application.pipeline.ports.payment_bindings import InstallationRecord, PaymentBindings
+from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.domain.outside import ANOTHER_ORDER, CapturePayment, RefundPayment, Refused, VoidPayment

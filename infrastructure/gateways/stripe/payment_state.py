@@ -9,7 +9,7 @@ warns. See docs.stripe.com/radar/reviews/auth-and-capture.
 from collections.abc import Sequence
 from datetime import datetime
 
-from orderwright.application.diagnostics.logger import get_logger
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain import outside
 from orderwright.domain.outside import DisputeState, FraudAlertState, PaymentState, RefundState, Refused
 from orderwright.infrastructure.gateways.stripe import metadata

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from orderwright.application.amounts import parse_grouped_amount
-from orderwright.application.files.csv_reader import Column, Row, Table
-from orderwright.application.files.text_files import TextLines, UnreadableTextError
+from orderwright.application.pipeline.amounts import parse_grouped_amount
+from orderwright.application.support.files.csv_reader import Column, Row, Table
+from orderwright.application.support.files.text_files import TextLines, UnreadableTextError
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.loopback import is_loopback_url
-from orderwright.application.ports.incoming_webhooks import WebhookSource
-from orderwright.application.settings.lists import split_list
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookSource
+from orderwright.application.pipeline.settings.lists import split_list
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.files.secret_files import reload_secret
+from orderwright.application.support.loopback import is_loopback_url
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.values import Money
@@ -78,7 +78,7 @@ def _read_export(file: Path, encoding: str | None) -> "Iterator[ExportedPayment]
 
 
 def _webhook_source(settings: Settings) -> WebhookSource | None:
-    from orderwright.application.webhook_signatures import verify_signature
+    from orderwright.application.support.webhook_signatures import verify_signature
     from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 
     if settings.stripe_webhook_secret is None:

@@ -4,7 +4,13 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from uuid import uuid4
 
-from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped, Observation
+from orderwright.application.back_office.conformance.check import (
+    Check,
+    CheckFailed,
+    CheckRunner,
+    CheckSkipped,
+    Observation,
+)
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.streams import fulfillment_id

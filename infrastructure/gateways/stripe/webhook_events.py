@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 from pydantic import Field, ValidationError
 
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage

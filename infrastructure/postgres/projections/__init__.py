@@ -1,9 +1,10 @@
 """Stores, updates, rebuilds, verifies and queries the read models in PostgreSQL.
 
-The functions that compute rows from events are in `application.projections`. This package loads and saves those rows.
+The functions that compute rows from events are in `application.pipeline.projections`. This package loads and saves
+those rows.
 """
 
-from orderwright.application.projections.query_interface import Difference as Difference
+from orderwright.application.pipeline.projections.query_interface import Difference as Difference
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS as READ_MODELS
 from orderwright.infrastructure.postgres.projections.checkpoints import Partitioning as Partitioning
 from orderwright.infrastructure.postgres.projections.checkpoints import partition as partition

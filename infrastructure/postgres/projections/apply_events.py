@@ -13,10 +13,10 @@ from traceback import format_tb
 
 import psycopg
 
-from orderwright.application.projections.envelope import EventEnvelope, Undecodable
-from orderwright.application.projections.projection import Projection
-from orderwright.application.user_calls.calls import log_user_exception, run_user_code
-from orderwright.application.user_calls.failures import is_interrupt, message_of
+from orderwright.application.pipeline.projections.envelope import EventEnvelope, Undecodable
+from orderwright.application.pipeline.projections.projection import Projection
+from orderwright.application.support.user_calls.calls import log_user_exception, run_user_code
+from orderwright.application.support.user_calls.failures import is_interrupt, message_of
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.streams import order_id_of
 from orderwright.infrastructure.postgres.database import Connection

@@ -7,7 +7,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec import convert
 
-from orderwright.application.projections import attention_rows as rows
+from orderwright.application.pipeline.projections import attention_rows as rows
 from orderwright.domain.process.core.attention_item import Action, Kind
 from orderwright.domain.process.core.job_meanings import FIRST_LABEL_CHECK
 from orderwright.domain.process.stock.attention import NeededTransfer

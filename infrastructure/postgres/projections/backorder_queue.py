@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.projection import SqlRowStore, Table
-from orderwright.application.projections.stock_levels import BackorderKey, backorder_key_of
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.projections.projection import SqlRowStore, Table
+from orderwright.application.pipeline.projections.stock_levels import BackorderKey, backorder_key_of
 from orderwright.domain.stock import StockBackordered
 from orderwright.domain.stock.backorder_queue import BEFORE_ALL
 from orderwright.infrastructure.postgres.database import column_arrays

@@ -10,8 +10,8 @@ Otherwise, the new count is saved as a pending change, and the projectors apply 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from orderwright.application.ports.partition_hashing import MAX_PARTITIONS
-from orderwright.application.projections.projection import Projection
+from orderwright.application.pipeline.ports.partition_hashing import MAX_PARTITIONS
+from orderwright.application.pipeline.projections.projection import Projection
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection, translate_errors

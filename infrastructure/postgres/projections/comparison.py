@@ -16,8 +16,8 @@ from typing import Any
 
 from psycopg.sql import SQL, Composable, Identifier
 
-from orderwright.application.projections.projection import Projection
-from orderwright.application.projections.query_interface import Difference, ExactNumber
+from orderwright.application.pipeline.projections.projection import Projection
+from orderwright.application.pipeline.projections.query_interface import Difference, ExactNumber
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints, session, shadow_tables, versions

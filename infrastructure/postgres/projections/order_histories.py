@@ -3,11 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.order_views import empty_view
-from orderwright.application.ports.store import Meta, RecordedEvent
-from orderwright.application.projections.envelope import StreamNameCache
-from orderwright.application.projections.projection import SqlRowStore
+from orderwright.application.pipeline.order_views import empty_view
+from orderwright.application.pipeline.ports.store import Meta, RecordedEvent
+from orderwright.application.pipeline.projections.envelope import StreamNameCache
+from orderwright.application.pipeline.projections.projection import SqlRowStore
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.process import OrderStreamEvent, OrderView, extend
 from orderwright.domain.streams import require_order_id
 from orderwright.infrastructure.postgres.queries import load

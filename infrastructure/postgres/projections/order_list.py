@@ -12,9 +12,9 @@ from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
-from orderwright.application.ports.open_amounts import OpenAmount
-from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN_STAGES, PAYMENTS, STAGES
-from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.pipeline.ports.open_amounts import OpenAmount
+from orderwright.application.pipeline.projections.order_stages import FULFILLMENTS, OPEN_STAGES, PAYMENTS, STAGES
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
 

@@ -6,17 +6,17 @@ from typing import Annotated
 
 from msgspec import Meta, json, to_builtins
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.order_problems import (
+from orderwright.application.pipeline.ports.store import RecordedEvent
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.projections.order_problems import (
     ROUTINE_BY_CONTENT,
     OrderProblems,
     find_problems,
     is_routine,
     linked_orders,
 )
-from orderwright.application.projections.projection import SqlRowStore, Table
+from orderwright.application.pipeline.projections.projection import SqlRowStore, Table
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.process.attention.order_problems import failure_item
 from orderwright.domain.process.core.attention_item import Action, Item
 from orderwright.domain.streams import ORDER_CATEGORIES

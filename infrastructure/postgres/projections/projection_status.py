@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterable
 from typing import Literal
 
-from orderwright.application.projections.query_interface import ProjectionStatus
+from orderwright.application.pipeline.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, borrow_or_open, translate_errors
 from orderwright.infrastructure.postgres.projections import versions

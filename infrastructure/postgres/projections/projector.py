@@ -12,11 +12,11 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any
 
-from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.application.ports.partition_hashing import partition_of
-from orderwright.application.ports.projector import AdvanceResult, Stopped
-from orderwright.application.projections.projection import Projection
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost
+from orderwright.application.pipeline.ports.partition_hashing import partition_of
+from orderwright.application.pipeline.ports.projector import AdvanceResult, Stopped
+from orderwright.application.pipeline.projections.projection import Projection
+from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain.streams import partition_key
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout

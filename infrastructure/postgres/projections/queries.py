@@ -10,11 +10,11 @@ from typing import Any
 
 from msgspec import json
 
-from orderwright.application.ports.open_amounts import OpenAmount
-from orderwright.application.projections import query_interface
-from orderwright.application.projections.order_stages import OPEN_STAGES, STAGES
-from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.settings.startup_settings import PARCEL_OVERDUE_AFTER_S
+from orderwright.application.pipeline.ports.open_amounts import OpenAmount
+from orderwright.application.pipeline.projections import query_interface
+from orderwright.application.pipeline.projections.order_stages import OPEN_STAGES, STAGES
+from orderwright.application.pipeline.projections.order_summary import OrderSummary
+from orderwright.application.pipeline.settings.startup_settings import PARCEL_OVERDUE_AFTER_S
 from orderwright.domain.process.core.job_meanings import FIRST_LABEL_CHECK
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus

@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.projection import SqlRowStore, Table
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.projections.projection import SqlRowStore, Table
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.fulfillment import ParcelPrinted
 from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced

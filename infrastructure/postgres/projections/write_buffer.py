@@ -7,8 +7,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Protocol
 
-from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.projection import Projection, SqlRowStore
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.projections.projection import Projection, SqlRowStore
 
 
 class WriteBuffer(Protocol):

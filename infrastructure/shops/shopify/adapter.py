@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import cast
 
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.imports.order_conversion import as_label
-from orderwright.application.imports.shopify_graphql import numeric_id
-from orderwright.application.shops.api import (
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.connectors.imports.order_conversion import as_label
+from orderwright.application.connectors.imports.shopify_graphql import numeric_id
+from orderwright.application.connectors.shops.api import (
     ChangePage,
     OrderSnapshot,
     ParcelReport,

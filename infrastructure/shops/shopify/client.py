@@ -14,8 +14,8 @@ import msgspec
 from msgspec import Meta, Struct, field
 from pydantic import SecretStr
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.redaction import redact_repr
 from orderwright.infrastructure.gateways.connection import HttpResponse

@@ -7,7 +7,7 @@ only a large order needs further requests.
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from orderwright.application.imports.shopify_graphql import ORDER_GID
+from orderwright.application.connectors.imports.shopify_graphql import ORDER_GID
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.gateways.pagination import PageLimit

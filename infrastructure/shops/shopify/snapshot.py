@@ -7,12 +7,10 @@ from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Meta
 
-from orderwright.application.amounts import parse_spreadsheet_amount
-from orderwright.application.imports.order_conversion import Details, as_label
-from orderwright.application.imports.shopify_graphql import GraphqlOrder, numeric_id
-from orderwright.application.imports.value_parsers import JsonObject, parse_currency
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import (
+from orderwright.application.connectors.imports.order_conversion import Details, as_label
+from orderwright.application.connectors.imports.shopify_graphql import GraphqlOrder, numeric_id
+from orderwright.application.connectors.imports.value_parsers import JsonObject, parse_currency
+from orderwright.application.connectors.shops.api import (
     NO_PRODUCT,
     CounterMovement,
     OrderedProduct,
@@ -22,6 +20,8 @@ from orderwright.application.shops.api import (
     Shipment,
     SkuLookup,
 )
+from orderwright.application.pipeline.amounts import parse_spreadsheet_amount
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.shopify.client import Model, parse

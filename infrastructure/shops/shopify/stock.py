@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from uuid import uuid4
 
-from orderwright.application.imports.shopify_graphql import GRAMS, numeric_id
-from orderwright.application.shops.api import Product, StockResult
+from orderwright.application.connectors.imports.shopify_graphql import GRAMS, numeric_id
+from orderwright.application.connectors.shops.api import Product, StockResult
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.shopify.client import PAGE_INFO, Client, Model
 

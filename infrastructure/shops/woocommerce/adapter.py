@@ -8,10 +8,10 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import cast
 
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
-from orderwright.application.shops.api import (
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.imports.woocommerce import PICKUP_METHODS, plain_text
+from orderwright.application.connectors.shops.api import (
     ChangePage,
     OrderSnapshot,
     ParcelReport,

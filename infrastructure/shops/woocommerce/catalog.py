@@ -7,11 +7,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Literal, NamedTuple
 
-from orderwright.application.concurrency.batches import batches
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.imports.woocommerce import plain_text
-from orderwright.application.shops.api import OrderedProduct, Product, StockResult
-from orderwright.application.submission.schema import MAX_WEIGHT
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.imports.woocommerce import plain_text
+from orderwright.application.connectors.shops.api import OrderedProduct, Product, StockResult
+from orderwright.application.pipeline.submission.schema import MAX_WEIGHT
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.weights import GRAMS_PER_OUNCE, GRAMS_PER_POUND, whole_grams

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from heapq import merge
 from itertools import islice
 
-from orderwright.application.shops.api import ChangePage
+from orderwright.application.connectors.shops.api import ChangePage
 from orderwright.domain.errors import Transient
 from orderwright.infrastructure.gateways.pagination import PageLimit
 from orderwright.infrastructure.shops.woocommerce.client import PAGE_SIZE, Client, Page

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
-from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.connectors.imports.woocommerce import PICKUP_METHODS, plain_text
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import Poison, Transient
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused
 from orderwright.infrastructure.shops.woocommerce.refunds import refunding_methods

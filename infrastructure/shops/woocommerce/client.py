@@ -13,8 +13,8 @@ from secrets import token_hex
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import quote, urlencode
 
-from orderwright.application.diagnostics.logger import get_logger
-from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool

@@ -4,9 +4,9 @@ import json
 import re
 from html import unescape
 
-from orderwright.application.files.secret_files import reload_secret
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import ShopApi
+from orderwright.application.connectors.shops.api import ShopApi
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
+from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.shops.platform import Platform, ShopContext
 

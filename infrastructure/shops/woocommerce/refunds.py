@@ -6,8 +6,8 @@ from contextlib import suppress
 from decimal import Decimal, localcontext
 from math import inf
 
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.shops.api import RefundRequest
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.shops.api import RefundRequest
 from orderwright.domain.currencies import DECIMAL_CONTEXT
 from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.values import major_units, spread

@@ -7,8 +7,8 @@ from dataclasses import replace
 from html import escape
 from urllib.parse import quote, unquote
 
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.shops.api import ParcelReport, Shipment
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.shops.api import ParcelReport, Shipment
 
 # The attribute holds the parcel number, the units by line ID, the carrier and the tracking number.
 _REPORT = re.compile(r'<span data-orderwright="(\d{1,9})/((?:\d{1,18}x\d{1,9},?)+)/([^"/]*)/([^"/]*)"')

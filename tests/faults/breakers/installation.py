@@ -7,9 +7,9 @@ from datetime import timedelta
 from greenlet import getcurrent, greenlet
 
 from orderwright import CustomStep, StepResult
-from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.user_calls.adapter_proxy import AdapterProxy
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.user_calls.adapter_proxy import AdapterProxy
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.process import Policy

@@ -15,7 +15,7 @@ from pathlib import Path
 from threading import Lock
 from time import monotonic
 
-from orderwright.application.diagnostics.failpoints import POINTS
+from orderwright.application.support.diagnostics.failpoints import POINTS
 from tests.faults.chaos.group_runner import run_group
 from tests.faults.chaos.matrix import Outcome, Row, load_rows, select, sort_key
 from tests.faults.chaos.pytest_runner import run_test_rows

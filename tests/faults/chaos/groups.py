@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from tests.faults.chaos.matrix import UnsupportedEnvironment
 from tests.faults.chaos.run import SCALE
 from tests.kit.deployment.deployment import NO_MANUAL_REVIEW, ROLES, Deployment, DeploymentConfig, start_deployment

@@ -16,7 +16,7 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from tests.faults.chaos.groups import NO_FAULTS, SHORT_TIMEOUTS
 from tests.kit.checker.decryption import MASTER_KEY
 from tests.kit.deployment.deployment import ROLES, Deployment, DeploymentConfig, start_deployment

@@ -9,7 +9,7 @@ import re
 import threading
 from collections.abc import Sequence
 
-from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound
+from orderwright.application.pipeline.ports.messaging import INTAKE_QUEUE, Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres.ownership import TTL

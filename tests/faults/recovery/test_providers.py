@@ -8,8 +8,8 @@ import pytest
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.accounts.balance import balance

@@ -7,7 +7,7 @@ reach the database acts on stale state, so scenarios with such faults are not ch
 from collections import Counter
 from collections.abc import Callable
 
-from orderwright.application.breakers.model import State
+from orderwright.application.pipeline.breakers.model import State
 from tests.faults.simulation.scenario import Scenario
 from tests.kit.memory.breakers import MemoryBreakers
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Protocol
 
-from orderwright.application.ports.messaging import Outbound, WakeUpBatch
+from orderwright.application.pipeline.ports.messaging import Outbound, WakeUpBatch
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.wakeups import decode_wakeups
 from tests.faults.simulation.scheduler import Scheduler
@@ -45,7 +45,7 @@ class Broker:
         self._messages: dict[Message, None] = {}
 
     def publish(self, messages: Sequence[Outbound]) -> None:
-        """See `application.ports.messaging.Publisher`."""
+        """See `application.pipeline.ports.messaging.Publisher`."""
         if self.unavailable:
             raise BrokerUnavailable("the broker is unavailable")
         for message in messages:

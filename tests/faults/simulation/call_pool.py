@@ -7,7 +7,7 @@ over the worker's unreliable database connection.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.engine.order_runner import Call
+from orderwright.application.pipeline.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Job

@@ -7,9 +7,9 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from orderwright import CustomStep, StepOrder, StepResult
-from orderwright.application.commands.command import Command
-from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
-from orderwright.application.orders.commands import ChangeAddress
+from orderwright.application.back_office.custom_steps.commands import CompleteStep, RetryStep, SkipStep
+from orderwright.application.back_office.orders.commands import ChangeAddress
+from orderwright.application.pipeline.commands.command import Command
 from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller

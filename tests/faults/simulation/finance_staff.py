@@ -3,8 +3,12 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.payments.commands import CollectPayment
-from orderwright.application.payments.refund_commands import RecordRefundBounced, RefundOrder, WithdrawRefund
+from orderwright.application.back_office.payments.commands import CollectPayment
+from orderwright.application.back_office.payments.refund_commands import (
+    RecordRefundBounced,
+    RefundOrder,
+    WithdrawRefund,
+)
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World

@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from msgspec import structs
 
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.decisions import MessageRetrier, Operator
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
+from orderwright.application.pipeline.dead_letters import DeadLetterManager
+from orderwright.application.pipeline.dead_letters.decisions import MessageRetrier, Operator
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import Incident, KeyExpired
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.definitions import is_payment

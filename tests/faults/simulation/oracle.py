@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
+from orderwright.application.pipeline.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
 from orderwright.domain.process.core.jobs import Job, JobKey
 from tests.faults.simulation import order_model, stock_model

@@ -6,7 +6,7 @@ An order can be held or cancelled after its parcel has shipped but before the re
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
+from orderwright.application.back_office.shipping.commands import ReportShortPick, ShipParcel
 
 if TYPE_CHECKING:
     from tests.faults.simulation.order_model import Parcel

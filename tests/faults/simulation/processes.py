@@ -9,11 +9,11 @@ from datetime import timedelta
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.engine.retry import RetryTable
-from orderwright.application.engine.wakeups import best_effort
-from orderwright.application.ports.messaging import WakeUpBatch
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.engine.retry import RetryTable
+from orderwright.application.pipeline.engine.wakeups import best_effort
+from orderwright.application.pipeline.ports.messaging import WakeUpBatch
+from orderwright.application.support.concurrency.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
 from orderwright.domain.process.core.jobs import Job, Step

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from orderwright.application.diagnostics import failpoints
+from orderwright.application.support.diagnostics import failpoints
 from tests.faults.simulation.determinism_guard import detect_nondeterminism
 from tests.faults.simulation.final_checks import check_final_state
 from tests.faults.simulation.scenario import Scenario, ScheduledFault

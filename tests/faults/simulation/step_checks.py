@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from orderwright import StepOrder
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.infrastructure.serialization.codec import encode
 from tests.kit.checker.custom_step_model import WAITING_STATES, StepModel, step_violations
 from tests.kit.checker.custom_steps import cancelled_steps_are_undone, orders_wait_for_steps

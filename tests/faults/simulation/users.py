@@ -7,15 +7,15 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.bundles.catalog import BundleCatalog
-from orderwright.application.commands.command import Command
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.result import KeyConflict
-from orderwright.application.intake.accept import Intake
-from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
-from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
-from orderwright.application.submission.schema import OrderSubmission
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.back_office.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.pipeline.bundles.catalog import BundleCatalog
+from orderwright.application.pipeline.commands.command import Command
+from orderwright.application.pipeline.commands.handler import CommandHandler
+from orderwright.application.pipeline.commands.result import KeyConflict
+from orderwright.application.pipeline.intake.accept import Intake
+from orderwright.application.pipeline.intake.outcomes import Accepted, AlreadyKnown, Refused
+from orderwright.application.pipeline.submission.schema import OrderSubmission
 from orderwright.domain.errors import (
     BrokerUnavailable,
     CommandRefused,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.pipeline.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import JobRow, Step

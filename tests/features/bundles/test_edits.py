@@ -4,8 +4,8 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
-from orderwright.application.orders.order_edits import line_changes
+from orderwright.application.back_office.api.order_response import build_order
+from orderwright.application.back_office.orders.order_edits import line_changes
 from tests.kit.shop.bundles import CUP, SHIPPING, sets
 
 
@@ -59,7 +59,7 @@ def test_only_a_whole_bundle_can_be_removed(shop):
 
 
 def test_an_added_bundle_counts_as_one_line_toward_the_limit_as_in_earlier_releases(shop, monkeypatch):
-    monkeypatch.setattr("orderwright.application.orders.edit_order.MAX_LINES", 2)
+    monkeypatch.setattr("orderwright.application.back_office.orders.edit_order.MAX_LINES", 2)
     shop.fill(cup=3, pot=1)
     shop.order(CUP)
     shop.do(c.EditOrder("o1", add=[c.NewLine(sku="set", quantity=1, amount=5000)], payment="tok_second"))

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright import commands as c
-from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
+from orderwright.application.pipeline.intake.outcomes import Accepted, AlreadyKnown, Refused
 from orderwright.domain.bundles import Component, component_units, expand
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.values import OrderLine, by_line

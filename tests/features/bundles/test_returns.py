@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import KeyConflict, Status
+from orderwright.application.pipeline.commands.result import KeyConflict, Status
 from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.bundles import CUP, sets
 

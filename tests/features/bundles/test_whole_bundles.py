@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import Status
+from orderwright.application.pipeline.commands.result import Status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Units
 from tests.kit.shop.bundles import CUP, SET, SHIPPING, sets

@@ -3,8 +3,8 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.bundles import to_models
-from orderwright.application.ports.bundles import RecipeChange
+from orderwright.application.back_office.api.bundles import to_models
+from orderwright.application.pipeline.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Component
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName

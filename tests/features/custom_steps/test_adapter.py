@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from orderwright import CustomStep, Misconfigured
-from orderwright.application.custom_steps.definition import load_steps
+from orderwright.application.back_office.custom_steps.definition import load_steps
 from orderwright.domain.errors import Poison, RateLimited, Transient
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
 from orderwright.domain.personal import Person

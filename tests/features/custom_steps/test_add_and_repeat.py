@@ -7,8 +7,8 @@ import pytest
 
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
-from orderwright.application.custom_steps.commands import AddStep, RepeatStep
-from orderwright.application.custom_steps.queries import lacks_step
+from orderwright.application.back_office.custom_steps.commands import AddStep, RepeatStep
+from orderwright.application.back_office.custom_steps.queries import lacks_step
 from orderwright.domain.custom_steps.events import POINTS
 from orderwright.domain.order import Service
 from orderwright.domain.process.shipping.blockers import reason_not_to_ship

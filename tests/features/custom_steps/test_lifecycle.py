@@ -7,7 +7,7 @@ import pytest
 
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
-from orderwright.application.custom_steps.queries import order_steps
+from orderwright.application.back_office.custom_steps.queries import order_steps
 from tests.features.custom_steps.addresses import BERGEN, VIENNA
 from tests.kit.shop.shop import Shop
 

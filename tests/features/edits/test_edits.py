@@ -7,7 +7,7 @@ from msgspec import structs
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
 from orderwright.domain.process.attention.order_problems import order_items

@@ -7,11 +7,11 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reconcile.provider_payments import ProviderReconciler
-from orderwright.application.reports.payments import payment_rows
-from orderwright.application.reports.period import Period
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.back_office.reconcile.provider_payments import ProviderReconciler
+from orderwright.application.back_office.reports.payments import payment_rows
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import encode_id

@@ -9,13 +9,13 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.outgoing_webhooks.event_types import matching_types
-from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
-from orderwright.application.privacy.export import Export
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.returns import return_rows
-from orderwright.application.reports.shipments import shipment_rows
-from orderwright.application.shipping.pick_list import pick_list_entry
+from orderwright.application.back_office.outgoing_webhooks.event_types import matching_types
+from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder
+from orderwright.application.back_office.privacy.export import Export
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.returns import return_rows
+from orderwright.application.back_office.reports.shipments import shipment_rows
+from orderwright.application.back_office.shipping.pick_list import pick_list_entry
 from orderwright.domain.outside import PaymentCaptured
 from orderwright.domain.process.core.context import Context
 from orderwright.domain.process.core.events import StepSucceeded

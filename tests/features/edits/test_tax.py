@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders import edit_order
+from orderwright.application.back_office.orders import edit_order
 from tests.kit.reports import sales
 from tests.kit.shop.shop import Shop
 

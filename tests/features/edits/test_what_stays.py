@@ -7,9 +7,9 @@ from msgspec import structs
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.pick_list import pick_list_entry
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.pick_list import pick_list_entry
+from orderwright.application.pipeline.queries.event_view import REDACTED
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.order import editing

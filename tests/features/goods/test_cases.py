@@ -7,11 +7,11 @@ from datetime import date, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.engine.promise_reader import PromiseReader
-from orderwright.application.orders.order_status import describe_status
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.back_office.orders.order_status import describe_status
+from orderwright.application.back_office.reconcile.stock import reconcile_stock
+from orderwright.application.pipeline.engine.promise_reader import PromiseReader
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import SettledElsewhere, ShippingPolicy

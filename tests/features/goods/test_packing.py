@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.projections.order_problems import ROUTINE_EVENTS
-from orderwright.application.shipping.packing import PackParcel, UnpackParcel
+from orderwright.application.back_office.shipping.packing import PackParcel, UnpackParcel
+from orderwright.application.pipeline.projections.order_problems import ROUTINE_EVENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
 from orderwright.domain.order import ShippingPolicy

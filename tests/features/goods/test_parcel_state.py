@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.address_export import label_data
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.label_defaults import LabelDefaults
-from orderwright.application.shipping.printing import record_printed
+from orderwright.application.back_office.shipping.address_export import label_data
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.label_defaults import LabelDefaults
+from orderwright.application.back_office.shipping.printing import record_printed
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.shipping.corrections import correction_steps

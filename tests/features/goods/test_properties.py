@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.stock_command import StockPlan
-from orderwright.application.engine import promise_reader
-from orderwright.application.shipping import batch_shipping, packer_question, packing, pick_list
-from orderwright.application.stock.count_stock import CountHistory
+from orderwright.application.back_office.shipping import batch_shipping, packer_question, packing, pick_list
+from orderwright.application.back_office.stock.count_stock import CountHistory
+from orderwright.application.pipeline.commands.stock_command import StockPlan
+from orderwright.application.pipeline.engine import promise_reader
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain.order import Order, editing
 from orderwright.domain.process import mark_shipped, scheduling

@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.packer_question import question_for_packer
-from orderwright.application.shipping.packing import PackParcel, ShipCheckedParcel, UnpackParcel
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.packer_question import question_for_packer
+from orderwright.application.back_office.shipping.packing import PackParcel, ShipCheckedParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.goods.batch_shipping import ship_plan

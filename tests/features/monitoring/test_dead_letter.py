@@ -2,7 +2,7 @@
 
 from werkzeug.test import Client
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import metrics_application
 from tests.kit.orders import order_document

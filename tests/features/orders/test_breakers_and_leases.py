@@ -2,9 +2,9 @@
 
 import pytest
 
-from orderwright.application.breakers.model import Limits, State
-from orderwright.application.breakers.operator_actions import BreakerControl
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.model import Limits, State
+from orderwright.application.pipeline.breakers.operator_actions import BreakerControl
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
 from orderwright.domain import outside
 from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers

@@ -9,11 +9,11 @@ from html import unescape
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.customer_page.content import order_content
-from orderwright.application.doctor import customer_messages
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.packing_slips import Slip, render_slips, template_problems
-from orderwright.application.shipping.pick_list import pick_list_entry
+from orderwright.application.back_office.customer_page.content import order_content
+from orderwright.application.back_office.doctor import customer_messages
+from orderwright.application.back_office.shipping.packing_slips import Slip, render_slips, template_problems
+from orderwright.application.back_office.shipping.pick_list import pick_list_entry
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.web.customer.rendering import Access, PageRenderer
 from tests.kit.docs.page import Page
 from tests.kit.emails import html_of, mail_server_of, text_of
@@ -70,7 +70,7 @@ def shipping_email(shop, values, language):
 
 
 def test_the_manual_adds_a_fourth_language_and_a_footer_with_one_file(shop, tmp_path):
-    catalog = (ROOT / "application/translations/messages.pot").read_text(encoding="utf-8")
+    catalog = (ROOT / "application/back_office/translations/messages.pot").read_text(encoding="utf-8")
     for entry in MANUAL.blocks("po")[0].strip().split("\n\n"):
         start = catalog.index(entry.partition("\n")[0])
         catalog = catalog[:start] + entry + catalog[catalog.index("\n\n", start) :]

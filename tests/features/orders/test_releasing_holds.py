@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import KeyConflict
+from orderwright.application.pipeline.commands.result import KeyConflict
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
 from tests.kit.shop.bundles import CUP, SHIPPING

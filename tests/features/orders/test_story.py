@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.ports.store import Meta, RecordedEvent
+from orderwright.application.pipeline.ports.store import Meta, RecordedEvent
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain.order import HoldReason

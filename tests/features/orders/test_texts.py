@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from orderwright import StepResult
 from orderwright import commands as c
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.packer_question import parcel_revision, question_for_packer
-from orderwright.application.shipping.packing import ShipCheckedParcel, ShipPackedParcel
-from orderwright.application.shipping.printing import record_printed
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.packer_question import parcel_revision, question_for_packer
+from orderwright.application.back_office.shipping.packing import ShipCheckedParcel, ShipPackedParcel
+from orderwright.application.back_office.shipping.printing import record_printed
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import PickParcel, Refused
 from orderwright.domain.process.attention.order_problems import order_items

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Condition
 from tests.kit.parameters import slow_after

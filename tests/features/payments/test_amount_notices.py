@@ -6,8 +6,8 @@ from unittest.mock import patch
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.emails import order_emails
-from orderwright.application.payments.refund_commands import WithdrawRefund
+from orderwright.application.back_office.orders.emails import order_emails
+from orderwright.application.back_office.payments.refund_commands import WithdrawRefund
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Refused
 from orderwright.domain.process import Policy
@@ -146,7 +146,7 @@ def test_a_full_payment_sends_no_email_and_drops_an_unsent_notice(shop, inbox):
 def test_a_refund_that_an_earlier_release_stored_sends_no_email(shop, inbox):
     place(shop)
     shop.ship()
-    with patch("orderwright.application.commands.consequences.prepare_notice", return_value=()):
+    with patch("orderwright.application.pipeline.commands.consequences.prepare_notice", return_value=()):
         shop.do(GOODWILL)
     shop.do(c.DismissItem("o1", item="invoice-400", note="not paid"))
     assert len(inbox) == 1

@@ -3,9 +3,9 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reports.sales_journal import entries
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.back_office.reports.sales_journal import entries
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process.accounts.balance import balance

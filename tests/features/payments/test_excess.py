@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.reports.sales_journal import entries
+from orderwright.application.back_office.reports.sales_journal import entries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.money_owed import money_owed

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.attention import list_attention_items
+from orderwright.application.back_office.api.attention import list_attention_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from tests.kit.shop.shop import STAFF_SHIP, Shop
 from tests.kit.shop.storefront import TOTAL, place_paid_order, webhooks

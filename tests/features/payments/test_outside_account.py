@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.privacy.customer_orders import obligations
-from orderwright.application.reports.sales import sales_rows
+from orderwright.application.back_office.privacy.customer_orders import obligations
+from orderwright.application.back_office.reports.sales import sales_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_items

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.outgoing_webhooks import debt_changes
+from orderwright.application.back_office.outgoing_webhooks import debt_changes
 from orderwright.domain.outside import PaymentDeclined, RiskVerdict
 from tests.kit.shop.shop import Shop
 from tests.kit.shop.storefront import TOTAL, place_paid_order, webhooks

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import KeyConflict
+from orderwright.application.pipeline.commands.result import KeyConflict
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import Refused
 from orderwright.domain.process.accounts.balance import balance

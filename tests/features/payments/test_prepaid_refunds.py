@@ -6,7 +6,7 @@ from itertools import permutations
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import RefundPayment

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.accounts.balance import balance

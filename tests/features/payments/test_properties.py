@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.payments import commands
+from orderwright.application.back_office.payments import commands
 from orderwright.domain.process import steps
 from orderwright.domain.process.accounts import capture_amounts
 from orderwright.domain.process.accounts.balance import balance

@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
-from orderwright.application.projections.envelope import from_recorded
-from orderwright.application.projections.order_summary import fold_order, project
+from orderwright.application.back_office.api.order_response import build_order
+from orderwright.application.pipeline.projections.envelope import from_recorded
+from orderwright.application.pipeline.projections.order_summary import fold_order, project
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy

@@ -6,10 +6,10 @@ from contextlib import closing, nullcontext
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reports.sales_journal import entries
-from orderwright.application.submission import parse_order
+from orderwright.application.back_office.api.order_response import build_order
+from orderwright.application.back_office.reports.sales_journal import entries
+from orderwright.application.pipeline.projections.order_summary import fold_order
+from orderwright.application.pipeline.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items

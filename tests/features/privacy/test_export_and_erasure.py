@@ -13,7 +13,7 @@ def _customers(pipeline, monkeypatch):
     pipeline.client.submit(order_document("o3", customer_id="c3", payment=None, settled=invoice))
     imported = [{"by": "Shop (unpaid at import)", "amount": 4499}]
     pipeline.client.submit(order_document("o4", customer_id="c4", payment=None, settled=imported))
-    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 0)  # an erasure waits this long
+    monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 0)  # an erasure waits this long
 
 
 def test_an_export_has_only_the_data_of_that_customer(run_command):

@@ -2,9 +2,9 @@
 
 from msgspec import structs
 
-from orderwright.application.engine.append_requests import build_append_request
-from orderwright.application.engine.loaded_order import LoadedOrder
-from orderwright.application.ports.store import Meta
+from orderwright.application.pipeline.engine.append_requests import build_append_request
+from orderwright.application.pipeline.engine.loaded_order import LoadedOrder
+from orderwright.application.pipeline.ports.store import Meta
 from orderwright.domain import process
 
 

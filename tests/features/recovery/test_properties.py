@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.commands.command import OrderCommand
+from orderwright.application.pipeline.commands.command import OrderCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.accounts.balance import balance

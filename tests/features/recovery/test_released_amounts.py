@@ -1,6 +1,6 @@
 """Recover a partial capture whose released rest Stripe lists as a refund, as it does before API version 2025-03-31."""
 
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.commands import SyncPayment
 from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.stripe_order import TOTAL, refund
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.application.back_office.customer_page.links import CustomerLinks
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Unavailable
 from orderwright.domain.order import HoldReason, Service, SettledElsewhere

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.reports.movements import movement_rows
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.sales import sales_rows
+from orderwright.application.back_office.reports.movements import movement_rows
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.sales import sales_rows
 from orderwright.domain.order.editing import NewLine, Swap
 from tests.kit.payments.scenario import run
 from tests.kit.reports import ALL_DAYS, sales

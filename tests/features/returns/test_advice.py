@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.order import SettledElsewhere

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.command import Transition
+from orderwright.application.pipeline.commands.command import Transition
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.order import Service
 from orderwright.domain.outside import BuyLabel, Refused

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import Fee
 from orderwright.domain.process.core.attention_item import Condition

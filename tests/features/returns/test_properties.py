@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands import handler
+from orderwright.application.pipeline.commands import handler
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts.balance import balance

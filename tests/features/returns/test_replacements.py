@@ -5,8 +5,8 @@ from msgspec import structs
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.commands import handler
-from orderwright.application.privacy.customer_orders import obligations
+from orderwright.application.back_office.privacy.customer_orders import obligations
+from orderwright.application.pipeline.commands import handler
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Refused

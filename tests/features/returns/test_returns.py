@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items

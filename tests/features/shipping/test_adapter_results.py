@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.adapters import Money
-from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.user_calls.adapter_proxy import AdapterProxy
+from orderwright.application.back_office.customer_page.links import CustomerLinks
+from orderwright.application.support.user_calls.adapter_proxy import AdapterProxy
 from orderwright.domain.process import Policy, StepFailed, process_stream
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from tests.kit.shop.shop import Shop

@@ -8,9 +8,9 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.customer_page.content import order_content
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reports.shipments import shipment_rows
+from orderwright.application.back_office.customer_page.content import order_content
+from orderwright.application.back_office.reports.shipments import shipment_rows
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
 from orderwright.domain.process.accounts.balance import balance

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.accounts.balance import balance

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.queries.point_in_time import order_events
-from orderwright.application.reports.sales import sales_rows
-from orderwright.application.shipping.packer_question import question_for_packer
-from orderwright.application.shipping.packing import ShipCheckedParcel
-from orderwright.application.shipping.printing import record_printed
-from orderwright.application.submission import parse_order
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.reports.sales import sales_rows
+from orderwright.application.back_office.shipping.packer_question import question_for_packer
+from orderwright.application.back_office.shipping.packing import ShipCheckedParcel
+from orderwright.application.back_office.shipping.printing import record_printed
+from orderwright.application.pipeline.projections.order_summary import fold_order
+from orderwright.application.pipeline.queries.point_in_time import order_events
+from orderwright.application.pipeline.submission import parse_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention.order_problems import order_items

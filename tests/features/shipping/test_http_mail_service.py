@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.orders.emails import order_emails
+from orderwright.application.back_office.customer_page.links import CustomerLinks
+from orderwright.application.back_office.orders.emails import order_emails
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.infrastructure.gateways.adapter_selection import AdapterContext, Services
 from orderwright.infrastructure.gateways.missing_settings import missing_settings
 from tests.kit.shop.warehouses import LOGISTICS, SUPPLIER

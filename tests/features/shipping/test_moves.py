@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.pick_list import parcels_to_pull
-from orderwright.application.shipping.printing import record_printed
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.pick_list import parcels_to_pull
+from orderwright.application.back_office.shipping.printing import record_printed
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown
 from orderwright.domain.order import Service, SettledElsewhere, ShippingPolicy

@@ -5,9 +5,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from orderwright.application.api.context import Context
-from orderwright.application.api.stock import get_stock
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.api.context import Context
+from orderwright.application.back_office.api.stock import get_stock
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.external_services import Webhooks

@@ -19,8 +19,8 @@ from orderwright.adapters import (
     ShippedBox,
     Units,
 )
-from orderwright.application.commands.result import ConfirmationRequired
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.commands.result import ConfirmationRequired
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock, HoldOrder, ReleaseOrder
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
@@ -124,7 +124,7 @@ class Shop:
 
 @pytest.fixture
 def cli(shop, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     return lambda line: " ".join(CliRunner().invoke(app, line.split(), catch_exceptions=False).stdout.split())
 
 

@@ -6,9 +6,9 @@ from collections import Counter
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.reports.sales import sales_rows
-from orderwright.application.submission import parse_order
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.reports.sales import sales_rows
+from orderwright.application.pipeline.submission import parse_order
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery

@@ -2,10 +2,10 @@
 
 import pytest
 
-from orderwright.application.bundles.models import BundleComponent
-from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
-from orderwright.application.shops.draft import Draft
-from orderwright.application.shops.orders import ShopOrders
+from orderwright.application.connectors.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.connectors.shops.draft import Draft
+from orderwright.application.connectors.shops.orders import ShopOrders
+from orderwright.application.pipeline.bundles.models import BundleComponent
 from orderwright.commands import AdjustStock, CancelOrder, CountStock, DismissItem, HoldOrder, ReleaseOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import ActionName, Condition

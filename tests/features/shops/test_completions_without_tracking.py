@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from orderwright.application.shops.departed_goods import ConfirmGoodsLeft
+from orderwright.application.connectors.shops.departed_goods import ConfirmGoodsLeft
 from tests.kit.servers.woocommerce import RECORDINGS
 from tests.kit.shop.connected import STAFF
 

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.shops.stock_follower import StockFollower
+from orderwright.application.connectors.shops.stock_follower import StockFollower
 from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.entrypoints.web.dashboard.action_buttons import Button, buttons
 from orderwright.models import BundleComponent

@@ -5,8 +5,8 @@ from datetime import date
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
-from orderwright.application.reports.sales import sales_rows
+from orderwright.application.back_office.api.order_response import build_order
+from orderwright.application.back_office.reports.sales import sales_rows
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from tests.kit.reports import ALL_DAYS, movements

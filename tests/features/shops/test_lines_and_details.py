@@ -7,11 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from orderwright.application.imports import woocommerce
-from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.shipping.commands import MarkReadyForPickup
-from orderwright.application.shops.check import check_shop
-from orderwright.application.shops.product_skus import ProductSkus
+from orderwright.application.back_office.orders.edit_order import EditOrder
+from orderwright.application.back_office.shipping.commands import MarkReadyForPickup
+from orderwright.application.connectors.imports import woocommerce
+from orderwright.application.connectors.shops.check import check_shop
+from orderwright.application.connectors.shops.product_skus import ProductSkus
 from orderwright.commands import ReleaseOrder, ShipParcel
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process import CommentAdded

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.shops import lines
-from orderwright.application.shops.accept_lines import AcceptShopLines
-from orderwright.application.shops.order_sync import BRIEF_WAIT
+from orderwright.application.connectors.shops import lines
+from orderwright.application.connectors.shops.accept_lines import AcceptShopLines
+from orderwright.application.connectors.shops.order_sync import BRIEF_WAIT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import Swap
 from orderwright.domain.process.accounts.balance import balance

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.reports.returns import return_rows
+from orderwright.application.back_office.reports.returns import return_rows
 from tests.kit.reports import ALL_DAYS, sales
 from tests.kit.shop.connected import STAFF
 

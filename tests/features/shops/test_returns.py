@@ -3,8 +3,8 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.ports.bundles import RecipeChange
-from orderwright.application.returns.queries import return_entry
+from orderwright.application.back_office.returns.queries import return_entry
+from orderwright.application.pipeline.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Component
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance

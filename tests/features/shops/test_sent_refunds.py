@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.shops import refund_requests
+from orderwright.application.connectors.shops import refund_requests
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.accounts import balance
 from tests.kit.servers.woocommerce import GATEWAY_OUTCOMES

@@ -2,8 +2,8 @@
 
 import pytest
 
-from orderwright.application.imports.order_conversion import ImportOptions
-from orderwright.application.shops.conversion import conversion_warnings
+from orderwright.application.connectors.imports.order_conversion import ImportOptions
+from orderwright.application.connectors.shops.conversion import conversion_warnings
 from orderwright.commands import CancelOrder, CollectPayment, ReleaseOrder
 from orderwright.domain.order import Service
 from orderwright.domain.process.accounts.balance import balance

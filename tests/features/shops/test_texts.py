@@ -4,10 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.orders.commands import AddComment
-from orderwright.application.shipping.packer_question import question_for_packer
-from orderwright.application.shops.accept_lines import AcceptShopLines
-from orderwright.application.shops.draft import Draft
+from orderwright.application.back_office.orders.commands import AddComment
+from orderwright.application.back_office.shipping.packer_question import question_for_packer
+from orderwright.application.connectors.shops.accept_lines import AcceptShopLines
+from orderwright.application.connectors.shops.draft import Draft
 from orderwright.domain.process.core.shop_connection import DETAILS, ShopConflictDetected
 from orderwright.domain.redaction import unredacted
 from tests.kit.shop.connected import STAFF

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.privacy.customer_orders import obligations
+from orderwright.application.back_office.privacy.customer_orders import obligations
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.amount_due import due_on_delivery

@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.ports.dead_letters import Filter
+from orderwright.application.pipeline.dead_letters import DeadLetterManager
+from orderwright.application.pipeline.dead_letters.decisions import Operator
+from orderwright.application.pipeline.ports.dead_letters import Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.core.warehouse_selection import Warehouse

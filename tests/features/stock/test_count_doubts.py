@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import ConfirmationRequired
+from orderwright.application.pipeline.commands.result import ConfirmationRequired
 from orderwright.domain.process import Policy
 from tests.kit.shop.shop import Shop
 

@@ -8,10 +8,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.order_status import describe_backorder
-from orderwright.application.outgoing_webhooks.event_types import matching_types
-from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.back_office.orders.order_status import describe_backorder
+from orderwright.application.back_office.outgoing_webhooks.event_types import matching_types
+from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient
 from orderwright.domain.stock import StockBackordered

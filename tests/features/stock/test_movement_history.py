@@ -10,9 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.stock import movement_history
-from orderwright.application.stock.movement_history import StockHistoryQuery
+from orderwright.application.back_office.stock import movement_history
+from orderwright.application.back_office.stock.movement_history import StockHistoryQuery
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.streams import stock_stream, warehouse_and_sku

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
+from orderwright.application.back_office.api.order_response import build_order
 from orderwright.domain.process.stock.promise_dates import awaited_skus, promise
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.engine import stock_cache
-from orderwright.application.payments.commands import SyncAfterWebhook, SyncPayment
+from orderwright.application.back_office.payments.commands import SyncAfterWebhook, SyncPayment
+from orderwright.application.pipeline.engine import stock_cache
 from orderwright.domain.stock import Ledger, StockBackordered
 from tests.kit.shop.shop import Shop
 

@@ -8,12 +8,12 @@ import pytest
 
 from orderwright import StepResult
 from orderwright import commands as c
-from orderwright.application.commands import stock_changes
-from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.ports.dead_letters import Filter
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.pipeline.commands import stock_changes
+from orderwright.application.pipeline.dead_letters import DeadLetterManager
+from orderwright.application.pipeline.dead_letters.decisions import Operator
+from orderwright.application.pipeline.ports.dead_letters import Filter
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.events import ShopChange

@@ -7,12 +7,12 @@ from datetime import UTC, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.stock_command import StockBatch
-from orderwright.application.reconcile.reconciliation import reconcile_transfers
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.stock import stock_rows
-from orderwright.application.stock.incoming_stock import outstanding_deliveries
-from orderwright.application.stock.transfer_history import TransferHistory
+from orderwright.application.back_office.reconcile.reconciliation import reconcile_transfers
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.stock import stock_rows
+from orderwright.application.back_office.stock.incoming_stock import outstanding_deliveries
+from orderwright.application.back_office.stock.transfer_history import TransferHistory
+from orderwright.application.pipeline.commands.stock_command import StockBatch
 from orderwright.domain.errors import CommandRefused, NotFound
 from tests.kit.checker.inventory import transfers_add_up
 from tests.kit.shop.shop import Shop

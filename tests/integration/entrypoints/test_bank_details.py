@@ -2,8 +2,8 @@
 
 import pytest
 
-from orderwright.application.intake.outcomes import Accepted
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.intake.outcomes import Accepted
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.order_intake import intake
 from tests.kit.shop.bundles import CUP, SHIPPING, submission

@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 
 from orderwright import Client, CommandRefused, NotFound
 from orderwright import commands as c
-from orderwright.application.bundles.catalog import BundleCatalog
-from orderwright.application.bundles.csv_file import read_bundles
+from orderwright.application.pipeline.bundles.catalog import BundleCatalog
+from orderwright.application.pipeline.bundles.csv_file import read_bundles
 from orderwright.entrypoints.cli.registry import app
 from orderwright.models import Bundle, BundleComponent
 from tests.kit.fixtures.cli import keep_logging_configuration  # noqa: F401 - a fixture

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.code_watcher import CodeWatcher, code_directories
 
 

@@ -5,7 +5,7 @@ from threading import Barrier
 
 import psycopg
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.waiting import await_that
 

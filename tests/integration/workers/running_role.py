@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Protocol
 
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort
 
 
 class RecordingHeartbeat:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer
 from orderwright.workers.intake.consumer import IntakeConsumer

@@ -2,11 +2,11 @@
 
 from time import process_time
 
-from orderwright.application.intake.accept import Intake
-from orderwright.application.intake.outcomes import Accepted
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.submission import encode_order, parse_order
-from orderwright.application.submission.schema import MAX_LINES
+from orderwright.application.pipeline.intake.accept import Intake
+from orderwright.application.pipeline.intake.outcomes import Accepted
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.submission import encode_order, parse_order
+from orderwright.application.pipeline.submission.schema import MAX_LINES
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import stock_stream
 from orderwright.domain.values import Money

@@ -10,10 +10,10 @@ from threading import Barrier
 
 import pytest
 
-from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
-from orderwright.application.breakers.service_health import ServiceHealth
-from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.breakers.state_machine import apply
+from orderwright.application.pipeline.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
+from orderwright.application.pipeline.breakers.service_health import ServiceHealth
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.state_machine import apply
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)

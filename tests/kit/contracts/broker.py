@@ -9,7 +9,7 @@ from time import perf_counter
 
 import pytest
 
-from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import TEMPORARY_REPLY_PREFIX, Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, UndecodableMessage
 from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender

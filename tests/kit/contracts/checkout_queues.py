@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.steps.job_dependencies import Queue
 from orderwright.workers.step_worker.due_queues import STEPS_BEFORE_STOCK

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.ports.dead_letters import (
+from orderwright.application.pipeline.ports.dead_letters import (
     DeadLetterRecord,
     DeadLetterState,
     DeadLetterStore,
@@ -18,7 +18,7 @@ from orderwright.application.ports.dead_letters import (
     RejectedMessage,
     Resolution,
 )
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import JobKey, Step
 from tests.kit.contracts.job_queue import WorkerFixtures
 from tests.kit.contracts.store_helpers import Advance, Store, append_request, claim, enqueue, meta, run_key, settle

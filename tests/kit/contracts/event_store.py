@@ -4,7 +4,7 @@ from datetime import UTC, timedelta
 
 import pytest
 
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process.core.jobs import DesiredJob

@@ -18,7 +18,7 @@ from uuid import uuid4
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.conformance import CHECKS, Check, CheckRunner
+from orderwright.application.back_office.conformance import CHECKS, Check, CheckRunner
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited
 from orderwright.domain.outside import (
     Answer,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.consumer import KombuConsumer
 from tests.kit.waiting import await_that, comes_true

@@ -16,8 +16,8 @@ from typing import Protocol
 
 import pytest
 
-from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost, LeaseStore
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from tests.kit.contracts.store_helpers import Advance
 from tests.kit.waiting import await_that

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.kit.contracts.inbox import TIMEOUT_S, Inbox, consuming

@@ -14,7 +14,13 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.ports.settings_store import DOCUMENT_LIMIT, Revision, SettingsStore, StaleVersion, Value
+from orderwright.application.pipeline.ports.settings_store import (
+    DOCUMENT_LIMIT,
+    Revision,
+    SettingsStore,
+    StaleVersion,
+    Value,
+)
 from orderwright.domain.errors import CommandRefused
 from tests.kit.checker.settings import settings_violations
 from tests.kit.contracts.settings_recorder import RecordingSettingsStore

@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from orderwright.application.ports.settings_store import Change, Revision, SettingsStore, StaleVersion, Value
+from orderwright.application.pipeline.ports.settings_store import Change, Revision, SettingsStore, StaleVersion, Value
 from orderwright.domain.errors import StoreUnavailable
 
 

@@ -15,7 +15,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from orderwright.application.ports.settings_store import Revision, SettingsStore, StaleVersion, Value
+from orderwright.application.pipeline.ports.settings_store import Revision, SettingsStore, StaleVersion, Value
 
 SCALARS = (
     st.none()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.pipeline.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all

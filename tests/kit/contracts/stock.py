@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from orderwright.application.ports.store import AppendRequest, StockStore
+from orderwright.application.pipeline.ports.store import AppendRequest, StockStore
 from orderwright.domain.stock import Stock, StockAllocated, StockBackordered, StockEvent, StockReceived, fold
 from tests.kit.contracts.store_helpers import AT, Store, meta
 

@@ -7,7 +7,7 @@ applies it.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, JobDisposition, LeaseOwner
+from orderwright.application.pipeline.ports.store import AppendRequest, AppendResult, JobDisposition, LeaseOwner
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.kit.contracts.store_helpers import HOUR, Store, texts
 

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orderwright.application.ports.store import JobDisposition
+from orderwright.application.pipeline.ports.store import JobDisposition
 from orderwright.domain.process.core.jobs import DesiredJob, Job
 from tests.kit.contracts.store_helpers import HOUR, Store, append_request, claim, outcomes, run_key, texts
 

@@ -37,7 +37,7 @@ class CommandRunner:
         patch.chdir(directory)
         patch.setenv("DATABASE_URL", database)
         # Otherwise, logging would keep a stream that CliRunner closes after each command.
-        patch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+        patch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
 
     def run_pages(self, *pages: Page) -> str:
         """Run all shell blocks of the pages and return their output."""

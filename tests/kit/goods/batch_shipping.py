@@ -1,7 +1,7 @@
 """Ship one plan of a batch."""
 
-from orderwright.application.commands.result import CommandResult
-from orderwright.application.shipping.batch_shipping import BatchShipper, PlannedShipment
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, PlannedShipment
+from orderwright.application.pipeline.commands.result import CommandResult
 from orderwright.domain.errors import CommandRefused
 
 

@@ -7,10 +7,10 @@ from collections import Counter
 from datetime import date, timedelta
 from itertools import product
 
-from orderwright.application.engine.promise_reader import PromiseReader
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.stock import stock_rows
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.stock import stock_rows
+from orderwright.application.pipeline.engine.promise_reader import PromiseReader
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.order import HoldReason, ShippingPolicy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind

@@ -21,13 +21,13 @@ from random import Random
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.batch_types import Selection
-from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
-from orderwright.application.shipping.label_documents import LabelDocuments
-from orderwright.application.shipping.parcel_references import parse_reference
-from orderwright.application.shipping.pick_list import PickListQuery
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.batch_types import Selection
+from orderwright.application.back_office.shipping.label_and_slip_batches import PrintBatchBuilder
+from orderwright.application.back_office.shipping.label_documents import LabelDocuments
+from orderwright.application.back_office.shipping.parcel_references import parse_reference
+from orderwright.application.back_office.shipping.pick_list import PickListQuery
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items

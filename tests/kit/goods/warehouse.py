@@ -20,10 +20,10 @@ from itertools import product
 from random import Random
 
 from orderwright import commands as c
-from orderwright.application.custom_steps.queries import order_steps
-from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.shipping.packer_question import question_for_packer
-from orderwright.application.shipping.packing import ShipCheckedParcel
+from orderwright.application.back_office.custom_steps.queries import order_steps
+from orderwright.application.back_office.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.back_office.shipping.packer_question import question_for_packer
+from orderwright.application.back_office.shipping.packing import ShipCheckedParcel
 from orderwright.domain import outside
 from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable

@@ -6,10 +6,10 @@ from pathlib import Path
 
 from hypothesis import strategies as st
 
-from orderwright.application.imports.converted_batch import preview
-from orderwright.application.imports.mapping import parse_mapping
-from orderwright.application.imports.open_file import open_order_file
-from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.connectors.imports.converted_batch import preview
+from orderwright.application.connectors.imports.mapping import parse_mapping
+from orderwright.application.connectors.imports.open_file import open_order_file
+from orderwright.application.connectors.imports.order_conversion import ImportOptions
 
 SAMPLES = Path(__file__).parent / "samples"
 DAMAGE = st.tuples(

@@ -7,7 +7,7 @@ and one rejection rejects the group. A command repeated within a batch is applie
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, JobDisposition, find_duplicates
+from orderwright.application.pipeline.ports.store import AppendRequest, AppendResult, JobDisposition, find_duplicates
 
 APPENDED = AppendResult(outcome="appended")
 

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from orderwright.application.breakers.model import Breaker, Changed, Outage, Transition
-from orderwright.application.breakers.service_health import ServiceHealth
+from orderwright.application.pipeline.breakers.model import Breaker, Changed, Outage, Transition
+from orderwright.application.pipeline.breakers.service_health import ServiceHealth
 from orderwright.domain.process.core.jobs import Step
 
 _MIN_SLOTS = 3

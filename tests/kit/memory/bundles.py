@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Sequence
 
-from orderwright.application.ports.bundles import RecipeChange
+from orderwright.application.pipeline.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Recipe, Recipes, stock_recipe
 from orderwright.domain.variations import Variation, Variations
 

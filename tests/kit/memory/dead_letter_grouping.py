@@ -6,7 +6,7 @@ Mirrors the SQL functions `letter_cause`, `letter_words` and `letter_group`. A t
 import hashlib
 import re
 
-from orderwright.application.dead_letters.search import normalize_reason
+from orderwright.application.pipeline.dead_letters.search import normalize_reason
 
 _CLASS = re.compile(r"^([A-Z][A-Za-z]+): ")
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from orderwright.application.ports.dead_letters import (
+from orderwright.application.pipeline.ports.dead_letters import (
     BODY_LIMIT,
     DeadLetterRecord,
     DeadLetterState,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from orderwright.application.ports.dead_letters import (
+from orderwright.application.pipeline.ports.dead_letters import (
     DeadLetterGroup,
     DeadLetterRecord,
     Filter,

@@ -1,7 +1,7 @@
 """In-memory reads of the event log by type and time. The pages are tiny, to exercise page boundaries."""
 
-from orderwright.application.ports.event_feed import EventFilter, FeedPage
-from orderwright.application.ports.store import EventReader
+from orderwright.application.pipeline.ports.event_feed import EventFilter, FeedPage
+from orderwright.application.pipeline.ports.store import EventReader
 
 
 class MemoryFeed:

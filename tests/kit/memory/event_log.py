@@ -6,7 +6,7 @@ Events are stored as objects. `MemoryStore` encodes them first to reject anythin
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
-from orderwright.application.ports.store import NO_STREAM, Meta, RecordedEvent
+from orderwright.application.pipeline.ports.store import NO_STREAM, Meta, RecordedEvent
 from tests.kit.memory.undo_log import UndoLog
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from functools import partial
 
-from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.application.pipeline.ports.shipping_labels import EncryptedLabel
 from tests.kit.memory.undo_log import UndoLog
 
 

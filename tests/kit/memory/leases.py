@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import count
 
-from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 
 

@@ -7,7 +7,13 @@ from copy import deepcopy
 from datetime import datetime
 from time import monotonic
 
-from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
+from orderwright.application.pipeline.ports.settings_store import (
+    Change,
+    Revision,
+    StaleVersion,
+    Value,
+    serialize_settings,
+)
 
 
 class MemorySettings:

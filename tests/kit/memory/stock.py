@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.domain.stock import (
     AllocationReleased,
     BookingEvent,

@@ -26,8 +26,8 @@ from dataclasses import dataclass
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.payments.refund_commands import WithdrawRefund
-from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.back_office.payments.refund_commands import WithdrawRefund
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process.accounts.balance import balance

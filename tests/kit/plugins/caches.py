@@ -7,9 +7,9 @@ import jinja2
 import pytest
 import typer.main
 
-from orderwright.application.diagnostics import logger
-from orderwright.application.diagnostics.log_fields import Throttle
-from orderwright.application.diagnostics.log_policy import log_messages, owns_process
+from orderwright.application.support.diagnostics import logger
+from orderwright.application.support.diagnostics.log_fields import Throttle
+from orderwright.application.support.diagnostics.log_policy import log_messages, owns_process
 from orderwright.infrastructure.simulator import ledger
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 import psycopg
 from psycopg.sql import SQL, Identifier
 
-from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
 from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import READ_MODELS

@@ -20,7 +20,7 @@ from urllib.parse import urlencode
 import pytest
 import stripe
 
-from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.stripe.client import Client

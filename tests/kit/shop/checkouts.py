@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.infrastructure.gateways.adapter_selection import Services
 from orderwright.infrastructure.gateways.provider import AdapterContext
 from tests.kit.payments.storage import Bindings

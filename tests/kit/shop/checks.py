@@ -4,8 +4,8 @@ import json
 
 from msgspec import to_builtins
 
-from orderwright.application.reconcile.reconciliation import reconcile_goods
-from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.back_office.reconcile.reconciliation import reconcile_goods
+from orderwright.application.back_office.reconcile.stock import reconcile_stock
 from orderwright.infrastructure.serialization.codec import encode
 from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.expect import Expect

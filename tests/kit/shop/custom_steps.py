@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from orderwright import CustomStep, StepResult
 from orderwright import commands as c
-from orderwright.application.custom_steps.queries import order_steps
+from orderwright.application.back_office.custom_steps.queries import order_steps
 from orderwright.domain.process import is_stuck
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 

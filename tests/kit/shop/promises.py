@@ -5,7 +5,7 @@ from datetime import timedelta
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.engine.promise_reader import PromiseReader
+from orderwright.application.pipeline.engine.promise_reader import PromiseReader
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 
 

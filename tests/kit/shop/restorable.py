@@ -9,11 +9,11 @@ from datetime import timedelta
 import orjson
 from msgspec import structs
 
-from orderwright.application.engine.job_queue_repair import rebuild_job_queue
-from orderwright.application.ports.store import AppendRequest
-from orderwright.application.reconcile.payments import PaymentReconciler
-from orderwright.application.reconcile.stock import reconcile_stock
-from orderwright.application.recovery.orders import OrderRecovery
+from orderwright.application.back_office.reconcile.payments import PaymentReconciler
+from orderwright.application.back_office.reconcile.stock import reconcile_stock
+from orderwright.application.back_office.recovery.orders import OrderRecovery
+from orderwright.application.pipeline.engine.job_queue_repair import rebuild_job_queue
+from orderwright.application.pipeline.ports.store import AppendRequest
 from orderwright.domain.outside import ListedCall
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.restore import Restore

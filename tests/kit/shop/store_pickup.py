@@ -3,7 +3,7 @@
 import json
 from datetime import UTC, datetime
 
-from orderwright.application.submission import parse_order, to_placed
+from orderwright.application.pipeline.submission import parse_order, to_placed
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.kit.orders import order_document
 from tests.kit.shop.pipeline import drive, order_placed_request

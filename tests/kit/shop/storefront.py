@@ -2,8 +2,8 @@
 
 import json
 
-from orderwright.application.outgoing_webhooks.event_types import matching_types
-from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
+from orderwright.application.back_office.outgoing_webhooks.event_types import matching_types
+from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder
 
 TOTAL = 3823
 

@@ -6,11 +6,11 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from orderwright.application.payments.commands import (
+from orderwright.application.back_office.payments.commands import (
     SyncAfterWebhook,
 )
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.back_office.shipping.commands import ShipParcel
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway

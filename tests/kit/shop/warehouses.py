@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
 from orderwright.infrastructure.gateways.inprocess import InProcessServices

@@ -5,9 +5,9 @@ from threading import Thread
 
 import urllib3
 
-from orderwright.application.api.scopes import Scope
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.api.scopes import Scope
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import build_web_process

@@ -9,8 +9,8 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
-from orderwright.application.settings.loader import load
-from orderwright.application.stock.commands import ReceiveStock
+from orderwright.application.back_office.stock.commands import ReceiveStock
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.program import Program, order_line
 from tests.kit.servers.simulator import Simulator

@@ -14,7 +14,9 @@ CHEAP_HASHER = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
 
 def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
-    with patch("orderwright.application.diagnostics.logs.configure"):  # or later tests would log to a closed stream
+    with patch(
+        "orderwright.application.support.diagnostics.logs.configure"
+    ):  # or later tests would log to a closed stream
         return CliRunner().invoke(app, ["users", *arguments], input=f"{password}\n", env=environment)
 
 

@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from werkzeug.test import Client
 
-from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.application.back_office.customer_page.links import CustomerLinks
 from orderwright.entrypoints.web.customer.app import COOKIE
 from tests.kit.web.browser import ParsedPage
 

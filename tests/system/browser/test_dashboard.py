@@ -25,7 +25,7 @@ def sign_in(
     shop: DashboardServer, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Callable[[Role], None]]:
     """Return a function that adds and signs in a user with a role. Teardown re-enables the startup link."""
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     added: list[Role] = []
 
     def users(*arguments: str) -> None:

@@ -6,7 +6,7 @@ from time import monotonic
 from types import TracebackType
 from typing import Self
 
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.broker import Broker
 from tests.kit.waiting import await_that, comes_true

@@ -11,8 +11,8 @@ from typing import Any
 import typer.main
 import yaml
 
-from orderwright.application.settings.shop_settings import SHOP_SECRETS
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.shop_settings import SHOP_SECRETS
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.cli.app import canonical_name
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.paths import ROOT

@@ -22,7 +22,7 @@ pytestmark = [
 DISK = "disk of /var/backups/postgresql"
 ALERTS = """
 import datetime, json
-from orderwright.application.doctor.backups import examine
+from orderwright.application.back_office.doctor.backups import examine
 from orderwright.infrastructure.postgres.backup_status import read_backup_status
 from orderwright.workers.alerts.scanner import select_alerts
 status = read_backup_status("postgresql:///postgres?host=/run/postgresql")

@@ -12,8 +12,8 @@ import pytest
 import yaml
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from tests.system.deploy.manifests import (
     BASE,
     EXAMPLE,

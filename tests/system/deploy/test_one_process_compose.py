@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 import pytest
 import yaml
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
 from tests.kit.program import Program

@@ -10,7 +10,7 @@ import urllib3
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.diagnostics import heartbeat_probes
+from orderwright.application.support.diagnostics import heartbeat_probes
 from orderwright.infrastructure.postgres import grants
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce

@@ -67,7 +67,7 @@ def workshop(tmp_path, monkeypatch):
 
 @pytest.fixture
 def pipeline(request, workshop, orderwright_settings, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     pipeline = request.getfixturevalue("orderwright_pipeline")
     pipeline.receive_stock("CUP", 10)
     return pipeline
@@ -142,7 +142,7 @@ def test_the_selection_includes_orders_that_the_projector_has_not_read(pipeline,
     with psycopg.connect(pipeline.database_url) as connection:
         connection.execute("DELETE FROM order_summary_v1 WHERE order_id <> 'a'")
         connection.execute("UPDATE checkpoints SET position = 0 WHERE model = 'order_summary'")
-    monkeypatch.setattr("orderwright.application.custom_steps.selection.PAGE_SIZE", 1)
+    monkeypatch.setattr("orderwright.application.back_office.custom_steps.selection.PAGE_SIZE", 1)
     assert len(outcomes(REPEAT)) == 3
 
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright import Client
-from orderwright.application.api.order_response import build_order
+from orderwright.application.back_office.api.order_response import build_order
 from orderwright.commands import ChangePaymentToken, HoldOrder
 from orderwright.domain import outside
 from orderwright.domain.process import Policy

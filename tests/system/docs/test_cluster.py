@@ -1,6 +1,6 @@
 """Check the settings in `docs/operations/cluster.md`."""
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from tests.kit.docs.page import Page
 
 PAGE = Page("docs/operations/cluster.md")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from tests.kit.docs.page import Page, run_script
 from tests.kit.paths import ROOT
 from tests.kit.servers.examplepay import PACKAGE

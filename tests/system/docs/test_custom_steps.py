@@ -166,5 +166,5 @@ def test_the_preview_lists_the_orders_that_would_be_treated_differently(pipeline
 
 @pytest.fixture
 def run_cli(monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     return lambda *arguments: CliRunner().invoke(app, arguments, catch_exceptions=False).output

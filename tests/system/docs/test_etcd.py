@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap.coordination import etcd
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.docs.page import Page, run, run_script

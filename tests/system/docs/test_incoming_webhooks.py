@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.infrastructure.gateways.missing_settings import missing_settings
 from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
+from orderwright.application.pipeline.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.testing.fixtures import (  # noqa: F401
     orderwright_pipeline,

@@ -2,8 +2,8 @@
 
 import json
 
-from orderwright.application.submission import order_schema, parse_order
-from orderwright.application.submission.schema import Line, OrderSubmission
+from orderwright.application.pipeline.submission import order_schema, parse_order
+from orderwright.application.pipeline.submission.schema import Line, OrderSubmission
 from orderwright.entrypoints.cli.dev import SAMPLE_ORDER
 from tests.kit.docs.page import Page
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.application.projections.query_interface import ProjectionStatus
+from orderwright.application.pipeline.projections.query_interface import ProjectionStatus
 from orderwright.domain.id_encoding import encode_id
 from orderwright.infrastructure.postgres.projections import READ_MODELS, status, verify
 from tests.kit.docs.command_runner import command_runner

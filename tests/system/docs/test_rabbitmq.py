@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.loader import PREFIX
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.loader import PREFIX
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import broker_definitions
 from orderwright.infrastructure.messaging.admin import read_passwords
 from tests.kit.docs.page import Page, run, run_script

@@ -6,9 +6,13 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
-from orderwright.application.settings.loader import PREFIX, load
-from orderwright.application.settings.shipping_settings import ProductSettings, SenderSettings, WarehouseSettings
-from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.pipeline.settings.loader import PREFIX, load
+from orderwright.application.pipeline.settings.shipping_settings import (
+    ProductSettings,
+    SenderSettings,
+    WarehouseSettings,
+)
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page
 

@@ -6,7 +6,7 @@ Tests must not import this module, because it adds the report to the product's l
 from threading import Event
 
 from orderwright import CustomStep
-from orderwright.application.reports.period_reports import REPORTS, Report
+from orderwright.application.back_office.reports.period_reports import REPORTS, Report
 
 HANGING_ORDER = "HANGING"
 REPORT_LOCK = 4242

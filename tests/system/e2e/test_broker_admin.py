@@ -12,10 +12,10 @@ import amqp
 import pytest
 from kombu import Connection
 
-from orderwright.application.doctor import installation
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor import installation
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
 from orderwright.infrastructure.messaging.admin import STEP_QUEUES, read_passwords

@@ -11,7 +11,7 @@ import amqp
 import psycopg
 import pytest
 
-from orderwright.application.ports.dead_letters import DeadLetterRecord
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterRecord
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.corpus import REFUSED
 from tests.kit.postgres.stores import make_dead_letter_store

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.process
 
 SCRIPT = """
 import runpy
-from orderwright.application.dead_letters import DeadLetterManager
+from orderwright.application.pipeline.dead_letters import DeadLetterManager
 from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.entrypoints.demo import northwind, run
 from orderwright.entrypoints.demo.simulator_client import SimulatorClient

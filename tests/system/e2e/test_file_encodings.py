@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.files.text_files import CHUNK
+from orderwright.application.support.files.text_files import CHUNK
 from tests.kit.program import ProcessResult, Program, order_line
 
 MAPPING = """

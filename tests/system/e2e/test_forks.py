@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from orderwright import Client
-from orderwright.application.ports.messaging import INTAKE_QUEUE
+from orderwright.application.pipeline.ports.messaging import INTAKE_QUEUE
 from tests.kit.program import order_line
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that

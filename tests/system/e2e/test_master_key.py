@@ -5,7 +5,7 @@ import json
 import pytest
 
 from orderwright import OrderProducer
-from orderwright.application.settings.development import is_development
+from orderwright.application.pipeline.settings.development import is_development
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import storage
 from orderwright.entrypoints.cli.exit_codes import REFUSED

@@ -11,8 +11,8 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Refused
-from orderwright.application.submission import Refusal
+from orderwright.application.pipeline.intake.outcomes import Accepted, AlreadyKnown, Refused
+from orderwright.application.pipeline.submission import Refusal
 from orderwright.entrypoints.client.order_producer import BrokerTransport, OrderProducer
 from tests.kit.corpus import document
 from tests.kit.paths import ROOT

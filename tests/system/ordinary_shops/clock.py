@@ -9,14 +9,14 @@ from unittest.mock import patch
 import psycopg
 import time_machine
 
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 
 CLASSES_WITH_TIMERS = (CallDispatcher, Dependencies, SharedBreakers)
 MODULES_WITH_TIMERS = (
-    "orderwright.application.concurrency.ttl_cache",
-    "orderwright.application.engine.provider_tracker",
+    "orderwright.application.support.concurrency.ttl_cache",
+    "orderwright.application.pipeline.engine.provider_tracker",
     "orderwright.infrastructure.postgres.store",
     "orderwright.infrastructure.shops.woocommerce.catalog",
     "orderwright.infrastructure.shops.woocommerce.refunds",

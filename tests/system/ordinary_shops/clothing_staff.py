@@ -8,8 +8,8 @@ from itertools import count, cycle
 
 from werkzeug.datastructures import MultiDict
 
-from orderwright.application.feed.subscriptions import lease_name
-from orderwright.application.shops.connector import subscription_name
+from orderwright.application.connectors.shops.connector import subscription_name
+from orderwright.application.pipeline.feed.subscriptions import lease_name
 from orderwright.entrypoints.bootstrap import shops
 from orderwright.entrypoints.web.customer.app import CustomerApplication
 from tests.kit.emails import text_of

@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 from typer.testing import CliRunner
 
-from orderwright.application.attention.source import AttentionItem
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.attention.source import AttentionItem
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.registry import app

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright.adapters import Provider
-from orderwright.application.order_views import read_views
+from orderwright.application.pipeline.order_views import read_views
 from orderwright.commands import EditOrder, NewLine
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import AuthorizePayment

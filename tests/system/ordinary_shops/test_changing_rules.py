@@ -10,7 +10,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import CustomStep
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.exit_codes import REFUSED, USAGE

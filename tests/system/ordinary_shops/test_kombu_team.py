@@ -14,8 +14,8 @@ from threading import Thread
 import pytest
 from kombu import Connection
 
-from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.messaging import DEAD_QUEUE
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.messaging.wakeups import QUEUES
 from tests.kit.postgres.projections import execute

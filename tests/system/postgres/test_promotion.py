@@ -9,8 +9,8 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.ports.messaging import Outbound
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.ports.messaging import Outbound
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings

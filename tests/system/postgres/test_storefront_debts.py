@@ -6,7 +6,7 @@ from threading import Thread
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.payments.money_owed import money_owed, needs_review
 from orderwright.entrypoints.bootstrap import Runtime, processes

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.files.secret_files import FileText
+from orderwright.application.support.files.secret_files import FileText
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect
 from orderwright.infrastructure.embedded.os_account import choose_account

@@ -13,8 +13,8 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright import outbox
-from orderwright.application.recovery import gate
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.recovery import gate
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime, copies
 from orderwright.entrypoints.bootstrap.doctor import health_scanner
 from orderwright.entrypoints.cli.exit_codes import REFUSED, UNREACHABLE

@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.intake.outcomes import AlreadyKnown
+from orderwright.application.pipeline.intake.outcomes import AlreadyKnown
 from tests.kit.fixtures.shops import FAKES
 from tests.kit.orders import order_document
 from tests.kit.program import Program

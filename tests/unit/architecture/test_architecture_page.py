@@ -4,7 +4,7 @@ import re
 import tomllib
 from pathlib import Path
 
-from orderwright.application.projections.order_stages import ORDER_STATUSES
+from orderwright.application.pipeline.projections.order_stages import ORDER_STATUSES
 
 ROOT = Path(__file__).parents[3]
 
@@ -13,13 +13,10 @@ def section(title):
     return (ROOT / "docs/design/architecture.md").read_text().partition(f"## {title}")[2].partition("\n## ")[0]
 
 
-def test_the_groups_of_folders_are_those_that_the_import_contract_enforces():
+def test_the_folders_of_application_are_in_the_order_that_the_import_contract_enforces():
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
-    [layers] = [contract["layers"] for contract in contracts if contract["name"].startswith("Parts of application")]
-    folders = {path.parent.name for path in ROOT.glob("application/*/__init__.py")}
-    rows = [line for line in section("The folders of `application`").splitlines() if line.endswith("` |")]
-    listed = [set(re.findall(r"`(\w+)`", row)) for row in rows]
-    assert listed == [folders.intersection(layer.split(" : ")) for layer in layers]
+    [layers] = [contract["layers"] for contract in contracts if contract["name"].startswith("Folders of application")]
+    assert re.findall(r"\| \[`(\w+)/`\]", section("The folders of `application`")) == layers
 
 
 def test_each_file_of_the_reading_path_defines_its_starting_point():

@@ -27,7 +27,7 @@ def test_only_bootstrap_accesses_storage():
     paths = [path for path in ENTRYPOINTS.rglob("*.py") if not path.is_relative_to(ENTRYPOINTS / "bootstrap")]
     assert paths
     found = [f"{path}:{line}" for path in paths for line in storage_access(path.read_text(encoding="utf-8"))]
-    assert not found, "use application/commands or application/queries instead:\n" + "\n".join(found)
+    assert not found, "use application/pipeline/commands or application/pipeline/queries instead:\n" + "\n".join(found)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 
 import orderwright
 from orderwright import FieldError, OrderwrightError, adapters, commands, events, imports, models, outbox
-from orderwright.application.files.file_problem import FileProblem
+from orderwright.application.support.files.file_problem import FileProblem
 from orderwright.domain.public_model import PublicModel
 from orderwright.domain.text import Text, product
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied

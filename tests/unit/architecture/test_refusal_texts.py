@@ -8,7 +8,8 @@ ROOT = Path(__file__).parents[3]
 FOLDERS = [
     *(f"domain/{name}" for name in ("order", "payment", "fulfillment", "returns")),
     *(f"domain/process/{name}" for name in ("edits", "payments", "returns", "shipping")),
-    *(f"application/{name}" for name in ("commands", "orders", "returns", "shipping", "stock")),
+    "application/pipeline/commands",
+    *(f"application/back_office/{name}" for name in ("orders", "returns", "shipping", "stock")),
 ]
 WITHOUT_FORM = {"cancellation_csv.py", "count_file.py", "shipment_csv.py", "batch_shipping.py"}
 """Modules whose refusals are about files and batches."""

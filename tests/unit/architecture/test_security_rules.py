@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.api import submission
-from orderwright.application.concurrency import retry_after
-from orderwright.application.engine.retry import MAX_REQUESTED_DELAY_S
-from orderwright.application.files import json_stream_splitter, secret_files, text_files
-from orderwright.application.submission import parse, schema, validation_errors
+from orderwright.application.back_office.api import submission
+from orderwright.application.pipeline.engine.retry import MAX_REQUESTED_DELAY_S
+from orderwright.application.pipeline.submission import parse, schema, validation_errors
+from orderwright.application.support.concurrency import retry_after
+from orderwright.application.support.files import json_stream_splitter, secret_files, text_files
 from orderwright.entrypoints.web import server
 from orderwright.entrypoints.web.customer import app as customer_page
 from orderwright.infrastructure.gateways import connection

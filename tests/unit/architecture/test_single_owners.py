@@ -78,7 +78,7 @@ def test_stream_name_handling_is_detected(source):
 
 def test_only_the_reader_calls_read_all(owners):
     """A direct call does not wait for the low-water mark, so it can miss committed events. Use `LogReader`."""
-    assert owners[uses_read_all] == {"application/feed/reader.py"}
+    assert owners[uses_read_all] == {"application/pipeline/feed/reader.py"}
 
 
 def compares_provider_name(node):

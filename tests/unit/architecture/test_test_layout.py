@@ -80,9 +80,10 @@ def test_the_guide_leads_to_tests_for_every_module_of_domain_and_application():
 
     def has_tests(module):
         folder = module.parent.relative_to(ROOT)
-        if folder.parts[0] == "application":  # a nested folder belongs to the subject that contains it
-            folder = Path(*folder.parts[:2])
-        is_top_level = len(folder.parts) == 1
+        is_application = folder.parts[0] == "application"
+        if is_application:  # a nested folder belongs to the subject that contains it
+            folder = Path(*folder.parts[:3])
+        is_top_level = len(folder.parts) == (2 if is_application else 1)
         pattern = f"test_{module.stem}.py" if is_top_level else "test_*.py"
         mirrored = [path for tier in ("unit", "integration") for path in (TESTS / tier / folder).glob(pattern)]
         subject = TESTS / "features" / (module.stem if is_top_level else folder.name)

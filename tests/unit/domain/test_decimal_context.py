@@ -9,10 +9,10 @@ from decimal import Decimal
 import pytest
 from babel import Locale
 
-from orderwright.application.amounts import parse_spreadsheet_amount
-from orderwright.application.imports.value_parsers import JsonObject, parse_quantity
-from orderwright.application.queries import locale_formatting
-from orderwright.application.shops.api import RefundLine, RefundRequest
+from orderwright.application.connectors.imports.value_parsers import JsonObject, parse_quantity
+from orderwright.application.connectors.shops.api import RefundLine, RefundRequest
+from orderwright.application.pipeline.amounts import parse_spreadsheet_amount
+from orderwright.application.pipeline.queries import locale_formatting
 from orderwright.imports import from_shopify_csv
 from orderwright.infrastructure.gateways.easypost.objects import Rate
 from orderwright.infrastructure.shops.woocommerce.refunds import request_body
@@ -75,7 +75,7 @@ import decimal
 decimal.DefaultContext.prec = 6
 decimal.DefaultContext.Emax = 2
 decimal.DefaultContext.traps[decimal.Inexact] = True
-from orderwright.application.amounts import parse_spreadsheet_amount
+from orderwright.application.pipeline.amounts import parse_spreadsheet_amount
 from orderwright.domain.values import major_units
 print(major_units(parse_spreadsheet_amount("12345.6666", "EUR", "price"), "EUR"))
 """

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from orderwright import StepOrder, adapters, events
-from orderwright.application.api.models import Order
+from orderwright.application.back_office.api.models import Order
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address
 from orderwright.entrypoints.web.dashboard.confirmation import Preview

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.ports.settings_store import Revision
+from orderwright.application.pipeline.ports.settings_store import Revision
 from orderwright.infrastructure.settings_cache import FileSettingsCache
 from tests.kit.logs import capture_logs
 

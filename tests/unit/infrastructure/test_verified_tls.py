@@ -6,8 +6,8 @@ import psycopg
 import pytest
 
 from orderwright import OrderProducer
-from orderwright.application.doctor import examine
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor import examine
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import doctor_checks

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from orderwright.application.ports.dead_letters import RejectedMessage
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.dead_letters import RejectedMessage
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Poison, StoreUnavailable
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender

@@ -12,14 +12,14 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from orderwright.application.bundles.csv_file import read_bundles
-from orderwright.application.orders.cancellation_csv import read_cancellations
-from orderwright.application.ports.messaging import Inbound
-from orderwright.application.reconcile.stock import read_count
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.shipment_csv import read_shipments
-from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock.stock_csv import REASON, ColumnNames, StockTable, skip_totals
+from orderwright.application.back_office.orders.cancellation_csv import read_cancellations
+from orderwright.application.back_office.reconcile.stock import read_count
+from orderwright.application.back_office.shipping.shipment_csv import read_shipments
+from orderwright.application.back_office.stock.count_file import CountFile
+from orderwright.application.back_office.stock.stock_csv import REASON, ColumnNames, StockTable, skip_totals
+from orderwright.application.pipeline.bundles.csv_file import read_bundles
+from orderwright.application.pipeline.ports.messaging import Inbound
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown
 from orderwright.domain.outside import PickStatus, PickStoodDown
 from orderwright.domain.outside_results import check_result

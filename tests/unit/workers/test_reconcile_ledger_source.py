@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.external_services import Gateway
 from tests.kit.servers.closed_port import CLOSED_ADDRESS

@@ -23,7 +23,7 @@ covered_by_tests(
     f"{MIGRATE}::test_killed_migration_is_rolled_back_and_the_next_runner_applies_it",
     f"{MIGRATE}::test_two_migrators_at_once_apply_every_file_once",
     f"{MIGRATE}::test_lock_timeout_names_the_other_runner",
-    "tests/integration/application/diagnostics/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
+    "tests/integration/application/support/diagnostics/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
 )
 covered_by_tests(
     "F260",
@@ -106,7 +106,7 @@ covered_by_tests(
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
     "tests/unit/infrastructure/messaging/test_wakeup_codec.py::test_invalid_message_is_rejected_without_quoting_its_body",
-    "tests/unit/application/settings/test_watcher.py::test_invalid_revision_keeps_the_last_valid_one",
+    "tests/unit/application/pipeline/settings/test_watcher.py::test_invalid_revision_keeps_the_last_valid_one",
     f"{MIGRATE}::test_a_newer_database_is_rejected",
     level="R",
 )

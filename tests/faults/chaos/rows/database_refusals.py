@@ -17,7 +17,7 @@ from tests.kit.waiting import await_that
 GROUP = "database_refusals"
 TITLE = "PostgreSQL stops work because of "
 ERRORS = (*RESTART_ERRORS, "FATAL", "permission denied", "read-only", "lock timeout", "recovery is in progress")
-TESTS = "tests/integration/application/doctor/test_database_faults.py"
+TESTS = "tests/integration/application/back_office/doctor/test_database_faults.py"
 LOGGED_BY_WORKERS = {  # where it differs from what `doctor` finds out
     "a revoked privilege": "permission denied for table events",
     "a locked table": "LockNotAvailable|got no response",

@@ -12,8 +12,8 @@ import psycopg
 from psycopg.conninfo import make_conninfo
 
 from orderwright import outbox
-from orderwright.application.doctor.messaging import MAX_OUTBOX_WAIT
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.back_office.doctor.messaging import MAX_OUTBOX_WAIT
+from orderwright.application.pipeline.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.faults.chaos.matrix import row

@@ -1,6 +1,6 @@
 """Projector crashes, concurrent projectors and rebuilds under load. Read models must always match the events."""
 
-from orderwright.application.doctor.installation import MAX_LAG_S
+from orderwright.application.back_office.doctor.installation import MAX_LAG_S
 from tests.faults.chaos.matrix import row
 from tests.faults.chaos.run import Run
 from tests.kit.faults import signals

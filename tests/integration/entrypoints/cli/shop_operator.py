@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime
@@ -64,7 +64,7 @@ def operator(shop, database, monkeypatch, tmp_path):
     monkeypatch.setenv("DATABASE_URL", database)
     monkeypatch.setenv("ORDERWRIGHT_LOG_LEVEL", "error")
     monkeypatch.setenv("ORDERWRIGHT_DATA_DIR", str(tmp_path))
-    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 0)
+    monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 0)
     shop.receive("cup")
     shop.receive("pot")
     with Runtime(load({})[0]) as runtime:

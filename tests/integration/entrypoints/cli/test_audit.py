@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from orderwright import commands
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard

@@ -13,7 +13,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from orderwright import OrderProducer
-from orderwright.application.ports.dead_letters import RejectedMessage
+from orderwright.application.pipeline.ports.dead_letters import RejectedMessage
 from orderwright.entrypoints.cli.dlq_actions import parse_rate
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.registry import app

@@ -7,7 +7,7 @@ from orderwright.entrypoints.cli.registry import app
 
 
 def test_file_above_the_limit_is_booked_once_in_parts(database, tmp_path, monkeypatch):
-    monkeypatch.setattr("orderwright.application.stock.commands.MAX_DELIVERY_ITEMS", 2)
+    monkeypatch.setattr("orderwright.application.back_office.stock.commands.MAX_DELIVERY_ITEMS", 2)
     path = tmp_path / "delivery.csv"
     path.write_text("warehouse,sku,quantity\nMAIN,CUP,1\nMAIN,POT,2\nMAIN,TEA,4\nMAIN,CUP,8\n")
     arguments = ["stock", "receive", "--file", str(path), "--delivery", "d1"]

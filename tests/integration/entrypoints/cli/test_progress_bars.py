@@ -17,7 +17,7 @@ TERMINAL = {"PATH": os.environ["PATH"], "TERM": "xterm", "LANG": "C.UTF-8"}
 ERASE_LINE = "\r\x1b[2K"
 PROGRAM = """
 import logging
-from orderwright.application.diagnostics import logs
+from orderwright.application.support.diagnostics import logs
 from orderwright.entrypoints.cli.output import progress
 
 logs.configure(pretty=True, level="info")

@@ -6,7 +6,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import commands as c
-from orderwright.application.commands import handler
+from orderwright.application.pipeline.commands import handler
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up

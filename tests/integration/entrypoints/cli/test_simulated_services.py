@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.outside import TrackParcel
 from orderwright.entrypoints.bootstrap.external_services import Gateway

@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.intake.accept import Intake
-from orderwright.application.settings.loader import load
-from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+from orderwright.application.back_office.stock.overdue_deliveries import OverdueDeliveries
+from orderwright.application.pipeline.intake.accept import Intake
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.order import Service, ShippingPolicy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -84,7 +84,7 @@ def test_a_bundle_that_no_warehouse_can_ship_is_listed_until_its_component_is_ex
     with Runtime(load({})[0]) as runtime:
         shop, operator.runtime = operator.shop, runtime
         shop.policy = replace(shop.policy, warehouse_setups=warehouse_setups(load({})[0]))
-        monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+        monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 60)
         intake = Intake(shop.store, shop.send_wakeups, shop.policy, key_store=runtime.storage.key_store())
         intake.accept([submission({"sku": "duo", "quantity": 1, "amount": 5000})])
         warehouses = (Warehouse(id="north"), Warehouse(id="far"))

@@ -16,7 +16,7 @@ YEAR = datetime.now(UTC).year + 1
 def stock(database, tmp_path, monkeypatch):
     """Run a stock command, with batches of two rows and 50 units each of A, B and C at MAIN."""
     # The importing module comes first, because its first import would otherwise keep the patched value.
-    for module in ("stock.count_batches", "commands.stock_command"):
+    for module in ("back_office.stock.count_batches", "pipeline.commands.stock_command"):
         monkeypatch.setattr(f"orderwright.application.{module}.BATCH_SIZE", 2)
     env = {"DATABASE_URL": database, "ORDERWRIGHT_WAREHOUSES": "MAIN;LEEDS"}
 

@@ -7,7 +7,7 @@ from importlib.resources import files
 import pytest
 
 from orderwright import Client, NotFound, Refused
-from orderwright.application.intake.accept import Intake
+from orderwright.application.pipeline.intake.accept import Intake
 from orderwright.commands import FlagShopChange, ShopChange
 from orderwright.imports import from_shopify
 from tests.integration.entrypoints.cli.shop_operator import operator as cli  # noqa: F401 - a fixture
@@ -17,7 +17,7 @@ from tests.kit.imports.exports import SAMPLES, sample_rows, shopify_order, shopi
 
 @pytest.fixture
 def operator(cli, monkeypatch):  # noqa: F811
-    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+    monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 60)
     monkeypatch.setattr("orderwright.entrypoints.cli.submit.tune_gc", lambda: None)
     cli.shop.receive("SC-LAV%2FL")
     cli.shop.receive("PO%20DAWN%205070")
@@ -227,7 +227,9 @@ def test_an_order_keeps_its_id_if_the_prefix_changes(operator, submit, first, se
 
 
 def test_mappings_with_different_shop_names_keep_identical_orders_apart(submit, tmp_path):
-    template = (files("orderwright.application.imports") / "mappings/shopify.toml").read_text(encoding="utf-8")
+    template = (files("orderwright.application.connectors.imports") / "mappings/shopify.toml").read_text(
+        encoding="utf-8"
+    )
 
     def submit_as(shop, prefix, changes=()):
         (tmp_path / "shop.toml").write_text(template.replace('"Shopify"', f'"{shop}"'), encoding="utf-8")

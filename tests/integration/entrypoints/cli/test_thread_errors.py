@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.registry import app
 
 PROGRAM = """
 import threading
-from orderwright.application.concurrency.threads import OwnThread
+from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.entrypoints.cli.background_processes import exit_on_thread_error
 
 def die():

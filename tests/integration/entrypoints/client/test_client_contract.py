@@ -22,10 +22,10 @@ from orderwright import (
     Transient,
     commands,
 )
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.settings.loader import load
-from orderwright.application.shipping.packing import PackParcel, UnpackParcel
-from orderwright.application.submission import MAX_BYTES
+from orderwright.application.back_office.shipping.packing import PackParcel, UnpackParcel
+from orderwright.application.pipeline.commands.handler import CommandHandler
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, VersionConflict
@@ -373,7 +373,7 @@ def test_a_key_that_an_earlier_release_stored_with_quotes_is_recognized(client, 
     drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
     requests = [commands.RefundOrder("1", amount=100), commands.AdjustStock("MAIN", "cup", 1, reason="found")]
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("orderwright.application.api.dispatch.unquote_key", lambda key: key)
+        earlier_release.setattr("orderwright.application.back_office.api.dispatch.unquote_key", lambda key: key)
         effects = [client.execute(request, key='"k"').effect for request in requests]
     for expected in (effects, [commands.Effect()] * 2):  # before and after the saved results expire
         for key in ('"k"', "k"):

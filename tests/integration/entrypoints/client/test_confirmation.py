@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.result import refuse_doubts
+from orderwright.application.pipeline.commands.result import refuse_doubts
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
@@ -45,7 +45,7 @@ def refused(operator, line):
 
 
 def test_a_transfer_with_recorded_bank_details_needs_confirmation_even_with_a_new_key(operator, client, monkeypatch):
-    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 600)
+    monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 600)
     invoice = {"by": "Invoice", "amount": 4000, "paid_later": True}
     client.submit(order_document("o1", {"sku": "cup", "quantity": 1, "amount": 3501}, settled=[invoice]))
     today = datetime.now(UTC).date()

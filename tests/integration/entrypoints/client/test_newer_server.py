@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright import Client, CommandRefused, commands, events
-from orderwright.application.api import events as feed_api
+from orderwright.application.back_office.api import events as feed_api
 from tests.integration.entrypoints.client.blocking_client import blocking_client
 from tests.kit.corpus import document
 from tests.kit.fixtures.api import connect_arguments

@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright import Client, PermissionDenied, commands
-from orderwright.application.api.scopes import Scope
+from orderwright.application.back_office.api.scopes import Scope
 from tests.kit.orders import BERLIN, order_document
 from tests.kit.postgres.backups import run
 from tests.kit.program import Program

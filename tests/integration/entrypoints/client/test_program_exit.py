@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from orderwright import Misconfigured
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.processes import intake_consumer
 from orderwright.entrypoints.client.pooled_calls import CallPool

@@ -19,9 +19,9 @@ with Client.connect(**json.loads(sys.argv[1])) as client:
 """
 NEVER = {
     *("babel", "jinja2", "openpyxl", "PIL", "prometheus_client", "pypdf", "rich", "typer", "werkzeug"),
-    "structlog",  # use `application.diagnostics.logger`
-    "orderwright.application.api.routes",
-    "orderwright.application.engine.batch_processor",
+    "structlog",  # use `application.support.diagnostics.logger`
+    "orderwright.application.back_office.api.routes",
+    "orderwright.application.pipeline.engine.batch_processor",
     "orderwright.entrypoints.bootstrap.processes",
     "orderwright.infrastructure.embedded",
 }

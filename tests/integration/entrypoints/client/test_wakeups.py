@@ -17,7 +17,7 @@ PROGRAM = """
 import json, multiprocessing, os, sys
 from concurrent.futures import ThreadPoolExecutor
 import orderwright
-from orderwright.application.engine import wakeups
+from orderwright.application.pipeline.engine import wakeups
 
 wakeups.UNPACED_WAKE_UPS_PER_S = 0.1  # even a slow machine exceeds this rate
 wakeups.SEND_INTERVAL_S = 1.0

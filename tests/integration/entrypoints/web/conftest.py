@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import pytest
 from pydantic import SecretStr
 
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import build_web_process

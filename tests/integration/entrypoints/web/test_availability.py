@@ -13,7 +13,7 @@ import pytest
 import urllib3
 
 from orderwright import Accepted, Client
-from orderwright.application.diagnostics import heartbeat_probes
+from orderwright.application.support.diagnostics import heartbeat_probes
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.web.server import MAX_CONNECTIONS, THREADS
 from orderwright.infrastructure.postgres import migrate

@@ -8,7 +8,7 @@ import signal
 import pytest
 import urllib3
 
-from orderwright.application.diagnostics import heartbeat_probes
+from orderwright.application.support.diagnostics import heartbeat_probes
 from tests.kit.corpus import document
 from tests.kit.program import Program
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV

@@ -11,7 +11,7 @@ import pytest
 from waitress.channel import HTTPChannel
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.web import server
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import Mount, WebProcess

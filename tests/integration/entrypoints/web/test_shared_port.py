@@ -7,8 +7,8 @@ from threading import Event, Thread
 import pytest
 from werkzeug import Request, Response
 
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web import server, shared_port

@@ -11,7 +11,7 @@ import pytest
 from pydantic import SecretStr
 from typer.testing import CliRunner
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.servers.etcd import EtcdCluster
@@ -35,7 +35,7 @@ def settings(etcd: EtcdCluster, database: str, tmp_path: Path) -> Settings:
 @pytest.fixture
 def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
     """Provide a CLI runner that returns parsed JSON, or the output on failure. Logs are kept out of the result."""
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     assert settings.database_url is not None
     monkeypatch.setenv("DATABASE_URL", settings.database_url.get_secret_value())
     for name in ("coordination_url", "etcd_prefix", "data_dir"):

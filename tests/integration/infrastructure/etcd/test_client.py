@@ -15,8 +15,8 @@ from unittest.mock import patch
 
 import pytest
 
-from orderwright.application.doctor.etcd import check_cluster
-from orderwright.application.files.secret_files import FileText
+from orderwright.application.back_office.doctor.etcd import check_cluster
+from orderwright.application.support.files.secret_files import FileText
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.cli.exit_codes import REFUSED, exit_code
 from orderwright.infrastructure.etcd import health
@@ -75,7 +75,8 @@ def test_etcd_is_not_imported_unless_configured() -> None:
     code = (
         "import sys\nimport orderwright.entrypoints.bootstrap\n"
         "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
-        "from orderwright.application.settings.startup_settings import Settings\nfrom contextlib import ExitStack\n"
+        "from orderwright.application.pipeline.settings.startup_settings import Settings\n"
+        "from contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
         "print([name for name in sys.modules if 'infrastructure.etcd' in name or name == 'urllib3'])"
     )

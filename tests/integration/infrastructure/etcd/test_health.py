@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.doctor.etcd import check_cluster
+from orderwright.application.back_office.doctor.etcd import check_cluster
 from orderwright.infrastructure.etcd import transport
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import build_config

@@ -13,8 +13,8 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from orderwright.application.leases.manager import Lease, LeaseManager
-from orderwright.application.ports.leases import LeaseLost
+from orderwright.application.pipeline.leases.manager import Lease, LeaseManager
+from orderwright.application.pipeline.ports.leases import LeaseLost
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens

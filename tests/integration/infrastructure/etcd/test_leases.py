@@ -9,9 +9,9 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.leases.manager import boot_clock
-from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.pipeline.leases.manager import boot_clock
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost
+from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases

@@ -11,7 +11,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.ports.settings_store import SettingsStore, StaleVersion
+from orderwright.application.pipeline.ports.settings_store import SettingsStore, StaleVersion
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.integration.infrastructure.etcd.clients import Connect

@@ -4,7 +4,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.ports.settings_store import Revision
+from orderwright.application.pipeline.ports.settings_store import Revision
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.integration.infrastructure.etcd.clients import Connect

@@ -9,8 +9,8 @@ from uuid import uuid4
 import pytest
 from pydantic import SecretStr
 
-from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.ports.leases import Grant, LeaseLost
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
@@ -38,7 +38,7 @@ def snapshot(tmp_path: Path) -> Path:
 @pytest.fixture
 def runtime(etcd: EtcdCluster, database: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runtime]:
     """Provide a runtime that checks frequently for lost settings versions."""
-    monkeypatch.setattr("orderwright.application.settings.watcher.WAIT_S", 0.2)
+    monkeypatch.setattr("orderwright.application.pipeline.settings.watcher.WAIT_S", 0.2)
     options = {"coordination_url": etcd.url, "etcd_prefix": uuid4().hex, "data_dir": tmp_path}
     with Runtime(Settings.model_validate({"database_url": SecretStr(database), **options})) as runtime:
         yield runtime

@@ -8,8 +8,8 @@ from typer.testing import CliRunner
 
 from orderwright import adapters
 from orderwright import commands as c
-from orderwright.application.attention.health_findings import run_checks
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.attention.health_findings import run_checks
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
@@ -65,7 +65,7 @@ def orderwright_server(postgres_server):
 
 @pytest.fixture(autouse=True)
 def keep_logging(monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
 
 
 @pytest.fixture

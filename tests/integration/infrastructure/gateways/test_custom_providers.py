@@ -15,8 +15,8 @@ from werkzeug.test import Client as WebClient
 
 from orderwright import Client, adapters
 from orderwright import commands as c
-from orderwright.application.doctor import installation
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor import installation
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.external_services import Gateway
 from orderwright.entrypoints.cli.registry import app
@@ -41,7 +41,7 @@ def orderwright_server(postgres_server):
 
 @pytest.fixture
 def server(monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     with examplepay.sandbox() as server:
         yield server
 

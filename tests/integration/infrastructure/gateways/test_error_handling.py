@@ -16,7 +16,7 @@ from typing import Any
 import httptools
 import pytest
 
-from orderwright.application.concurrency.greenlets import GreenletScheduler
+from orderwright.application.support.concurrency.greenlets import GreenletScheduler
 from orderwright.domain.errors import (
     LookupNotOffered,
     Misconfigured,

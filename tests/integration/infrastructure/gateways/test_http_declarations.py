@@ -9,7 +9,7 @@ import pytest
 from werkzeug import Request, Response
 from werkzeug.serving import make_server
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured, Poison, Unavailable
 from orderwright.domain.outside import ANOTHER_ORDER, AuthorizePayment, ReadPayments, VoidPayment
 from orderwright.domain.values import Money

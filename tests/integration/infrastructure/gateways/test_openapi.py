@@ -10,7 +10,7 @@ import pytest
 from jsonschema import Draft202012Validator, FormatChecker
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
-from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+from orderwright.application.back_office.conformance import CHECKS, CheckRunner, run_checks
 from orderwright.domain import outside
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright import adapters
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.user_calls.adapter_proxy import AdapterProxy
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
+from orderwright.application.support.user_calls.adapter_proxy import AdapterProxy
 from orderwright.domain.errors import Incident, Transient
 from orderwright.infrastructure.gateways.custom_providers import describe
 from orderwright.infrastructure.gateways.easypost import client as easypost

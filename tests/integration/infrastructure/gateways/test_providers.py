@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.ports.health_queries import ServiceHealth
-from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.application.pipeline.ports.health_queries import ServiceHealth
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy, worker_settings
 from orderwright.infrastructure.gateways import providers

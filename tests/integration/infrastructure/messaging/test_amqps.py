@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.doctor.installation import queues
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.back_office.doctor.installation import queues
+from orderwright.application.pipeline.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.admin import queue_health
 from orderwright.infrastructure.messaging.broker import Broker, connect

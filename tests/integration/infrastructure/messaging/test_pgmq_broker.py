@@ -13,7 +13,7 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
+from orderwright.application.pipeline.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.admin import queue_health

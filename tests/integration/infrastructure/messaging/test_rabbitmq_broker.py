@@ -8,7 +8,7 @@ from struct import pack
 import pytest
 from kombu import Connection
 
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from orderwright.application.doctor import installation
-from orderwright.application.ports.messaging import DEAD_QUEUE, Outbound
+from orderwright.application.back_office.doctor import installation
+from orderwright.application.pipeline.ports.messaging import DEAD_QUEUE, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.admin import queue_health
 from orderwright.infrastructure.messaging.broker import connect

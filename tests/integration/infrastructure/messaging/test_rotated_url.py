@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.files.secret_files import FileText
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.pipeline.ports.messaging import Outbound
+from orderwright.application.support.files.secret_files import FileText
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings

@@ -9,7 +9,7 @@ import psycopg
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.ports.alerts import DailyStats
+from orderwright.application.pipeline.ports.alerts import DailyStats
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.payment import Captured
 from orderwright.infrastructure.postgres.alerts import find_data_directory, read_daily_stats

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 import psycopg
 import pytest
 
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain.stock import StockReceived
 from orderwright.infrastructure.postgres import append_notifier
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier, PostgresAppendListener

@@ -6,7 +6,7 @@ from datetime import timedelta
 import psycopg
 import pytest
 
-from orderwright.application.breakers.model import Changed, State
+from orderwright.application.pipeline.breakers.model import Changed, State
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers

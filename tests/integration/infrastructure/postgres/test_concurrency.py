@@ -16,8 +16,8 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from orderwright.application.concurrency.waiting import wait_until
-from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
+from orderwright.application.support.concurrency.waiting import wait_until
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres

@@ -7,7 +7,13 @@ from functools import partial
 import psycopg
 import pytest
 
-from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm, Resolution
+from orderwright.application.pipeline.ports.dead_letters import (
+    DeadLetterState,
+    DeadLetterStore,
+    Filter,
+    FilterTerm,
+    Resolution,
+)
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.contracts.dead_letters import DeadLetterContract, message

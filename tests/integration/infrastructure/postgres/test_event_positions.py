@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright import Projection, Table, events, handles
-from orderwright.application.ports.event_feed import EventFilter
+from orderwright.application.pipeline.ports.event_feed import EventFilter
 from orderwright.infrastructure.postgres.alerts import read_daily_stats
 from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader

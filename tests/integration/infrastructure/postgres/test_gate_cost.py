@@ -4,7 +4,7 @@ from contextlib import closing, nullcontext
 
 import pytest
 
-from orderwright.application.recovery import gate
+from orderwright.application.back_office.recovery import gate
 from orderwright.infrastructure.postgres.database import Database
 from tests.kit.postgres.backups import execute
 

@@ -1,6 +1,6 @@
 """Tests for health queries that span several orders."""
 
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain.fulfillment import LabelPurchased

@@ -9,7 +9,7 @@ from functools import partial
 import psycopg
 import pytest
 
-from orderwright.application.ports.leases import Grant
+from orderwright.application.pipeline.ports.leases import Grant
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.integration.infrastructure.postgres.lease_aging import age

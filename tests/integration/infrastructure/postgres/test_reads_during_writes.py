@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 
-from orderwright.application.reconcile.payments import PaymentReconciler
-from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.back_office.reconcile.payments import PaymentReconciler
+from orderwright.application.back_office.reconcile.stock import reconcile_stock
 from orderwright.infrastructure.postgres.projections import PostgresRebuild
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.event_histories import generate_history, store_events
@@ -35,7 +35,7 @@ def test_a_write_in_progress_does_not_change_the_result(database, monkeypatch, r
     with closing(PostgresStore(database)) as store, psycopg.connect(database) as writer:
         writer.execute("SELECT pg_advisory_xact_lock_shared(7301, 1)")  # the lock that every append holds
         monkeypatch.setattr(
-            "orderwright.application.feed.reader.time", SimpleNamespace(sleep=lambda _: writer.rollback())
+            "orderwright.application.pipeline.feed.reader.time", SimpleNamespace(sleep=lambda _: writer.rollback())
         )
         result = read(store, database)
         writer.rollback()

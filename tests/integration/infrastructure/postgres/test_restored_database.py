@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.api_tokens import ApiTokens
 from orderwright.infrastructure.postgres.database import Database

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from orderwright import Client
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure import postgres_connection_limit

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.engine.stock_cache import FRESH_FOR, StockCache
+from orderwright.application.pipeline.engine.stock_cache import FRESH_FOR, StockCache
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.contracts.stock import CUPS, TEN_RECEIVED, append_stock_events
 

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from contextlib import closing, suppress
 
-from orderwright.application.ports.store import AppendRequest
+from orderwright.application.pipeline.ports.store import AppendRequest
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.contracts.store_helpers import meta, text_event
 

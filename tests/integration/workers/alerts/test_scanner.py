@@ -5,9 +5,9 @@ from threading import Event
 import psycopg
 import pytest
 
-from orderwright.application import doctor
-from orderwright.application.breakers.model import State
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office import doctor
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks, health_scanner
 from orderwright.infrastructure.gateways.stripe.client import Client

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.breakers.model import State
-from orderwright.application.doctor import installation, pauses
-from orderwright.application.ports.health_queries import BackupStatus
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor import installation, pauses
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.ports.health_queries import BackupStatus
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner

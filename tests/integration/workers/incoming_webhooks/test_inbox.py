@@ -8,9 +8,9 @@ from unittest.mock import patch
 import pytest
 from psycopg import Cursor
 
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.doctor.messaging import incoming_webhooks
-from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent, WebhookOutcome
+from orderwright.application.back_office.doctor.messaging import incoming_webhooks
+from orderwright.application.pipeline.commands.handler import CommandHandler
+from orderwright.application.pipeline.ports.incoming_webhooks import SERVICES, WebhookEvent, WebhookOutcome
 from orderwright.domain.errors import Transient
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step

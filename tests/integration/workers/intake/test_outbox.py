@@ -15,12 +15,12 @@ from psycopg.rows import dict_row
 from werkzeug.test import Client
 
 from orderwright import Refusal, StoreUnavailable, outbox
-from orderwright.application.diagnostics import failpoints
-from orderwright.application.diagnostics.trace_context import use_traceparent
-from orderwright.application.doctor import messaging
-from orderwright.application.ports.dead_letters import Filter
-from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.submission import MAX_BYTES
+from orderwright.application.back_office.doctor import messaging
+from orderwright.application.pipeline.ports.dead_letters import Filter
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.pipeline.submission import MAX_BYTES
+from orderwright.application.support.diagnostics import failpoints
+from orderwright.application.support.diagnostics.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime, order_intake, processes
 from orderwright.entrypoints.bootstrap.web import metrics_application
 from orderwright.infrastructure.outbox.reader import PostgresOutbox

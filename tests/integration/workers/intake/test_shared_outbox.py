@@ -9,7 +9,7 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright import outbox
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime, doctor, processes
 from orderwright.infrastructure.outbox import guard
 from orderwright.infrastructure.postgres.ownership import UsedByAnotherDatabase

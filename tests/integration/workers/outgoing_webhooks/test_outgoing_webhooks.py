@@ -14,13 +14,13 @@ from standardwebhooks import Webhook, WebhookVerificationError
 from typer.testing import CliRunner
 
 from orderwright import commands
-from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.doctor import messaging
-from orderwright.application.engine.retry import RetryPolicy
-from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.ports.dead_letters import Filter
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor import messaging
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.pipeline.dead_letters.decisions import Operator
+from orderwright.application.pipeline.engine.retry import RetryPolicy
+from orderwright.application.pipeline.ports.dead_letters import Filter
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain import fulfillment, outside, payment
 from orderwright.domain.errors import CommandRefused, KeyExpired
 from orderwright.domain.id_encoding import encode_id
@@ -545,7 +545,7 @@ def test_an_idle_sender_that_gets_no_notification_still_sends(shop, webhooks, mo
 
 
 def test_endpoint_is_managed_with_the_cli(shop, database, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
 
     def run(line):
         environment = {"DATABASE_URL": database, "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1"}

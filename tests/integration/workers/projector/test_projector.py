@@ -10,11 +10,11 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.append_listener import MAX_SLEEP_S
-from orderwright.application.ports.leases import Grant
-from orderwright.application.ports.projector import AdvanceResult, Stopped
+from orderwright.application.pipeline.leases.balancer import PartitionBalancer
+from orderwright.application.pipeline.leases.manager import LeaseManager
+from orderwright.application.pipeline.ports.append_listener import MAX_SLEEP_S
+from orderwright.application.pipeline.ports.leases import Grant
+from orderwright.application.pipeline.ports.projector import AdvanceResult, Stopped
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate

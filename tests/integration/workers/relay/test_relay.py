@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.engine.wakeups import best_effort
-from orderwright.application.ports.append_listener import MAX_SLEEP_S
+from orderwright.application.pipeline.engine.wakeups import best_effort
+from orderwright.application.pipeline.ports.append_listener import MAX_SLEEP_S
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Transient
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step

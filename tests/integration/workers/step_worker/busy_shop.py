@@ -5,9 +5,9 @@ from datetime import timedelta
 from itertools import count
 from random import Random
 
-from orderwright.application.breakers.rate_limiter import RateLimiter
-from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.breakers.rate_limiter import RateLimiter
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient
 from orderwright.domain.process.core.jobs import Step

@@ -5,10 +5,10 @@ from datetime import timedelta
 from random import Random
 
 from orderwright import CustomStep, StepResult
-from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.ports.settings_store import Revision
-from orderwright.application.settings.runtime_settings import effective
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.ports.settings_store import Revision
+from orderwright.application.pipeline.settings.runtime_settings import effective
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient
 from orderwright.domain.process import Policy

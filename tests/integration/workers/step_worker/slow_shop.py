@@ -4,8 +4,8 @@ from collections import defaultdict
 from datetime import timedelta
 from itertools import count
 
-from orderwright.application.breakers.rate_limiter import RateLimiter
-from orderwright.application.breakers.worker_interfaces import AllClosed
+from orderwright.application.pipeline.breakers.rate_limiter import RateLimiter
+from orderwright.application.pipeline.breakers.worker_interfaces import AllClosed
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of

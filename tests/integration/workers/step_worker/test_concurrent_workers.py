@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain.process import stock_stream
 from orderwright.domain.stock import StockReceived
 from tests.kit.orders import NOON

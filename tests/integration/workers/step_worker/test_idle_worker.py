@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from orderwright.application.breakers.worker_interfaces import AllClosed
+from orderwright.application.pipeline.breakers.worker_interfaces import AllClosed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker import loop
 from tests.kit.contracts.store_helpers import claim_due

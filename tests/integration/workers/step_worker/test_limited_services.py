@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.breakers.rate_limiter import RateLimiter
-from orderwright.application.breakers.worker_interfaces import AllClosed
-from orderwright.application.engine.retry import RetryPolicy, RetryTable
+from orderwright.application.pipeline.breakers.rate_limiter import RateLimiter
+from orderwright.application.pipeline.breakers.worker_interfaces import AllClosed
+from orderwright.application.pipeline.engine.retry import RetryPolicy, RetryTable
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.process.core.jobs import Step

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import Mock
 
-from orderwright.application.ports.append_listener import MAX_SLEEP_S
+from orderwright.application.pipeline.ports.append_listener import MAX_SLEEP_S
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, step_once

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 
-from orderwright.application.engine.retry import MAX_CRASHES
+from orderwright.application.pipeline.engine.retry import MAX_CRASHES
 from orderwright.domain import outside
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Step

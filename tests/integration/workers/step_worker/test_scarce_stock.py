@@ -2,7 +2,7 @@
 
 import pytest
 
-from orderwright.application.breakers.model import State
+from orderwright.application.pipeline.breakers.model import State
 from orderwright.domain import outside
 from orderwright.domain.errors import RateLimited
 from orderwright.domain.values import OrderLine

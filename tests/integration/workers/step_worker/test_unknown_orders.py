@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.pipeline.ports.messaging import Inbound
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler

@@ -5,7 +5,7 @@ All times are simulated.
 
 import pytest
 
-from orderwright.application.breakers.model import State
+from orderwright.application.pipeline.breakers.model import State
 from orderwright.domain.process.core.jobs import Step
 from tests.integration.workers.step_worker.busy_shop import BusyShop
 

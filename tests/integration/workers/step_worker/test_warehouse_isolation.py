@@ -7,9 +7,9 @@ import pytest
 from msgspec import structs
 from prometheus_client import CollectorRegistry
 
-from orderwright.application.breakers.model import Limits, State
-from orderwright.application.breakers.operator_actions import BreakerControl
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.pipeline.breakers.model import Limits, State
+from orderwright.application.pipeline.breakers.operator_actions import BreakerControl
+from orderwright.application.pipeline.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.ports.store import NO_STREAM, AppendRequest, Meta
-from orderwright.application.reconcile.payments import ExportReconciler
+from orderwright.application.back_office.reconcile.payments import ExportReconciler
+from orderwright.application.pipeline.ports.store import NO_STREAM, AppendRequest, Meta
 from orderwright.domain import id_encoding
 from orderwright.domain import payment as payments
 from orderwright.domain.process import payment_stream

@@ -13,8 +13,8 @@ import pytest
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.reconcile.reconciliation import ReconciliationQuery
+from orderwright.application.back_office.reconcile.reconciliation import ReconciliationQuery
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.reconciliation.transfers import TransferReconciler

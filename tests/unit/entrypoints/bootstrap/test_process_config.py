@@ -6,8 +6,8 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.runtime_settings import EffectiveSettings
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, policy, worker_settings
 from orderwright.workers.step_worker.settings import ServiceLimit
 

@@ -5,8 +5,8 @@ from contextlib import nullcontext
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.intake.submit_report import SubmitReport
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.intake.submit_report import SubmitReport
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.registry import app
@@ -36,7 +36,7 @@ def test_doctor_gives_its_verdict_first_and_lists_passed_checks_on_request(monke
     findings = [Finding(check="fsync", state="ok", why="on")]
     monkeypatch.setattr(Cli, "runtime", lambda _: nullcontext())
     monkeypatch.setattr("orderwright.entrypoints.bootstrap.doctor.doctor_checks", lambda *_, **__: None)
-    monkeypatch.setattr("orderwright.application.doctor.examine", lambda _: findings)
+    monkeypatch.setattr("orderwright.application.back_office.doctor.examine", lambda _: findings)
     assert CliRunner().invoke(app, ["doctor"]).output == "All checks passed. To see every check, add --all.\n"
     assert "No worker is running" not in CliRunner().invoke(app, ["doctor", "--all"]).output
     findings[:] = [Finding(check="processes", state="ok", why="none running")]

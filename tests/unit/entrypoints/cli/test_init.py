@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.new_settings_file import write_settings
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.new_settings_file import write_settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks

@@ -130,7 +130,7 @@ def test_data_commands_default_to_warning_level_on_a_terminal(
 ) -> None:
     levels: list[str] = []
     monkeypatch.setattr(
-        "orderwright.application.diagnostics.logs.configure", lambda **options: levels.append(options["level"])
+        "orderwright.application.support.diagnostics.logs.configure", lambda **options: levels.append(options["level"])
     )
     monkeypatch.setattr("sys.stderr", SimpleNamespace(isatty=lambda: is_terminal))
     Cli(flags=flags, has_result=has_result).start_logging()

@@ -6,7 +6,7 @@ from threading import Event, Thread
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.role_group import RoleGroup
 

@@ -6,7 +6,7 @@ from dataclasses import make_dataclass
 import pytest
 from pydantic import BaseModel
 
-from orderwright.application.intake.outcomes import Accepted, Outcome, Refused
+from orderwright.application.pipeline.intake.outcomes import Accepted, Outcome, Refused
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, order_intake
 from orderwright.entrypoints.client.order_producer import OrderProducer, open_transport

@@ -5,7 +5,7 @@ from importlib.resources import files
 
 import orjson
 
-from orderwright.application.submission import parse_order
+from orderwright.application.pipeline.submission import parse_order
 from orderwright.entrypoints.demo import northwind, scenario
 from tests.kit.demand import demand
 

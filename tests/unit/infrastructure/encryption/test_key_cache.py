@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.intake.accept import KEY_TTL_S
+from orderwright.application.pipeline.intake.accept import KEY_TTL_S
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.infrastructure.encryption.key_store import CACHE_TTL_S, EnvelopeKeyStore

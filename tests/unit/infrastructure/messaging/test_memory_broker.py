@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from orderwright.application.ports.messaging import Outbound
+from orderwright.application.pipeline.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.kit.contracts.broker import BrokerContract

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.messaging.signing import Keyring
 

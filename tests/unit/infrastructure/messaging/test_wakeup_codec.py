@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from orderwright.application.ports.messaging import WakeUpBatch
+from orderwright.application.pipeline.ports.messaging import WakeUpBatch
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.messaging.wakeups import (
     MAX_BYTES,

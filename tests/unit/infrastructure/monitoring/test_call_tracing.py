@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.engine.order_runner import Call
-from orderwright.application.engine.telemetry import Telemetry
+from orderwright.application.pipeline.engine.order_runner import Call
+from orderwright.application.pipeline.engine.telemetry import Telemetry
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import VoidPayment
 from orderwright.domain.process.core.jobs import Job, JobKey, Step

@@ -5,9 +5,9 @@ import time
 import pytest
 from prometheus_client import CollectorRegistry
 
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.startup_settings import parse_metrics_address
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.startup_settings import parse_metrics_address
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, metrics_server
 from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector

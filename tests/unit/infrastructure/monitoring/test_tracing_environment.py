@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
 from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 from tests.kit.logs import capture_logs

@@ -8,7 +8,7 @@ from typing import Any, get_args
 import pytest
 from msgspec.structs import fields, replace
 
-from orderwright.application.ports.store import Meta
+from orderwright.application.pipeline.ports.store import Meta
 from orderwright.domain import order as orders
 from orderwright.domain.errors import Poison, UnknownEvent
 from orderwright.domain.event_types import EVENT_TYPES

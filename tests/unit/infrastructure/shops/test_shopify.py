@@ -9,11 +9,11 @@ from hypothesis import HealthCheck, given, settings
 from pydantic import SecretStr
 
 from orderwright import Refusal
-from orderwright.application.files.secret_files import FileText
-from orderwright.application.imports.order_conversion import ImportOptions, convert
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import ParcelReport
-from orderwright.application.shops.conversion import to_submission
+from orderwright.application.connectors.imports.order_conversion import ImportOptions, convert
+from orderwright.application.connectors.shops.api import ParcelReport
+from orderwright.application.connectors.shops.conversion import to_submission
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
+from orderwright.application.support.files.secret_files import FileText
 from orderwright.domain.errors import (
     Misconfigured,
     OutcomeUnknown,

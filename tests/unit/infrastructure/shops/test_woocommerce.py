@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import SecretStr
 
-from orderwright.application.files.secret_files import FileText
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import ParcelReport
-from orderwright.application.webhook_signatures import InvalidSignature
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.shops.api import ParcelReport
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
+from orderwright.application.support.files.secret_files import FileText
+from orderwright.application.support.webhook_signatures import InvalidSignature
 from orderwright.domain.errors import (
     CommandRefused,
     Incident,

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.imports.value_parsers import JsonObject
-from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import RefundLine, RefundRequest
+from orderwright.application.connectors.imports.value_parsers import JsonObject
+from orderwright.application.connectors.shops.api import RefundLine, RefundRequest
+from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.woocommerce.client import Client

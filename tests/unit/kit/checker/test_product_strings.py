@@ -18,7 +18,7 @@ def syntax_nodes(package: str) -> list[ast.AST]:
 def test_applied_settings_are_logged_with_their_version() -> None:
     fields = [
         {keyword.arg for keyword in node.keywords}
-        for node in syntax_nodes("application/settings")
+        for node in syntax_nodes("application/pipeline/settings")
         if isinstance(node, ast.Call) and ast.unparse(node).startswith(f"log.info({SETTINGS_APPLIED!r}")
     ]
     assert fields, f"the product no longer logs {SETTINGS_APPLIED!r}; update SETTINGS_APPLIED"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from orderwright.application.ports.dead_letters import DeadLetterStore
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterStore
 from tests.kit.contracts.dead_letters import DeadLetterContract
 from tests.kit.contracts.store_helpers import Advance
 from tests.kit.memory.clock import Clock

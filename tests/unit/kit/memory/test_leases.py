@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from orderwright.application.ports.leases import Grant
+from orderwright.application.pipeline.ports.leases import Grant
 from tests.kit.contracts import leases
 from tests.kit.contracts.leases import FencedWrite
 from tests.kit.contracts.store_helpers import Advance

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from orderwright.application.ports.settings_store import SettingsStore
+from orderwright.application.pipeline.ports.settings_store import SettingsStore
 from tests.kit.contracts import settings
 from tests.kit.contracts.settings_state_machine import run_settings_machine
 from tests.kit.memory.settings_store import MemorySettings

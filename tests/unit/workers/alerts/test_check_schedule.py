@@ -2,7 +2,7 @@
 
 import pytest
 
-from orderwright.application.doctor.findings import Finding
+from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.workers.alerts.check_schedule import CheckSchedule
 from tests.kit.logs import capture_logs
 

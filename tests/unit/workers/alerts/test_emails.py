@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.doctor.disk_space import check_disks, check_free_space
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.alerts import DailyStats, StageBacklog
+from orderwright.application.back_office.doctor.disk_space import check_disks, check_free_space
+from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.ports.alerts import DailyStats, StageBacklog
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import all_checks_ran, select_alerts
 from orderwright.workers.alerts.throttling import Alert, AlertEmail, AlertState, TrackedAlert

@@ -3,7 +3,7 @@
 from contextlib import nullcontext
 from unittest.mock import patch
 
-from orderwright.application.doctor.findings import Finding
+from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.workers.alerts import scanner
 
 

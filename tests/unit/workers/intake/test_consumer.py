@@ -13,10 +13,10 @@ from unittest.mock import patch
 
 import pytest
 
-from orderwright.application.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.intake.reply_codec import decode_outcome, encode_outcome
-from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.application.submission import OrderSubmission, Refusal
+from orderwright.application.pipeline.intake.outcomes import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.pipeline.intake.reply_codec import decode_outcome, encode_outcome
+from orderwright.application.pipeline.ports.messaging import Inbound, Outbound
+from orderwright.application.pipeline.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable
 from orderwright.entrypoints.client import order_producer
 from orderwright.entrypoints.client.order_producer import BrokerTransport, DatabaseTransport, OrderProducer

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from kombu.utils.json import dumps
 
-from orderwright.application.ports.messaging import Inbound
-from orderwright.application.submission import Refusal, encode_order
+from orderwright.application.pipeline.ports.messaging import Inbound
+from orderwright.application.pipeline.submission import Refusal, encode_order
 from orderwright.workers.intake.consumer import parse_message
 from tests.kit.corpus import document
 

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.pipeline.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.core.jobs import JobKey as Key

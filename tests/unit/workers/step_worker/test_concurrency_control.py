@@ -7,11 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.application.breakers.worker_interfaces import AllClosed
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.ports.settings_store import Revision
-from orderwright.application.settings.loader import load
-from orderwright.application.settings.runtime_settings import effective
+from orderwright.application.pipeline.breakers.worker_interfaces import AllClosed
+from orderwright.application.pipeline.ports.settings_store import Revision
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.settings.runtime_settings import effective
+from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain.errors import RateLimited
 from orderwright.domain.outside import Refused
 from orderwright.entrypoints import process_tuning

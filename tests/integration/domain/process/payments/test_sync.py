@@ -10,11 +10,11 @@ from urllib.error import HTTPError
 import msgspec
 import pytest
 
-from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, SyncPayment
-from orderwright.application.payments.refund_commands import RefundOrder
-from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
-from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.back_office.payments.commands import ChangePaymentToken, CollectPayment, SyncPayment
+from orderwright.application.back_office.payments.refund_commands import RefundOrder
+from orderwright.application.back_office.returns.lost_and_damaged_parcels import ResolveParcel
+from orderwright.application.back_office.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
 from orderwright.domain.process.accounts.balance import balance, gateway_account

@@ -13,11 +13,11 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import AsyncClient, Client, commands
-from orderwright.application.api.commands import operation_name
-from orderwright.application.api.routes import OPERATIONS
-from orderwright.application.api.scopes import Scope
-from orderwright.application.api.submission import MAX_REQUEST_BYTES
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.back_office.api.commands import operation_name
+from orderwright.application.back_office.api.routes import OPERATIONS
+from orderwright.application.back_office.api.scopes import Scope
+from orderwright.application.back_office.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.api.app import RateLimit
@@ -30,7 +30,9 @@ PRIVATE = "customer@example.com"
 
 def test_every_public_command_has_an_operation():
     public = [kind for _, kind in inspect.getmembers(commands, inspect.isclass) if issubclass(kind, commands.Command)]
-    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to its feature in application/api/"
+    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), (
+        "add it to its feature in application/back_office/api/"
+    )
 
 
 def test_the_read_scope_finds_an_exact_customer_id_with_an_at_sign_but_no_email_address(api, module_database):
@@ -112,7 +114,7 @@ def test_every_operation_requires_its_scope(api):
 
 
 def test_a_token_is_hashed_audited_and_revocable(api, module_database, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     run = partial(CliRunner(env={"DATABASE_URL": module_database}).invoke, app)
     create = ["tokens", "create", "erp", "--scope", "submit", "--scope", "read"]
     token = run(create).stdout.strip()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.api.routes import OPERATIONS
+from orderwright.application.back_office.api.routes import OPERATIONS
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from tests.kit.postgres.projections import catch_up

@@ -8,9 +8,9 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import Client, commands
-from orderwright.application.shipping import label_and_slip_batches
-from orderwright.application.shipping.barcodes import find_parcel
-from orderwright.application.shipping.printing import record_printed
+from orderwright.application.back_office.shipping import label_and_slip_batches
+from orderwright.application.back_office.shipping.barcodes import find_parcel
+from orderwright.application.back_office.shipping.printing import record_printed
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app
@@ -76,7 +76,7 @@ def test_the_cli_writes_a_private_file_and_reports_skipped_parcels(database, tmp
     def run(*arguments):
         return CliRunner().invoke(app, ["parcels", *arguments], env={"DATABASE_URL": database})
 
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.chdir(tmp_path)
     file = tmp_path / "labels.html"
     assert (run("labels", "o1", "--parcel", "2").exit_code, file.exists()) == (3, False)
@@ -123,7 +123,7 @@ def test_a_head_request_marks_nothing_as_printed(database, shop):
 
 @pytest.fixture
 def run_parcels(database, tmp_path, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.chdir(tmp_path)
     return lambda *arguments: CliRunner().invoke(app, ["parcels", *arguments], env={"DATABASE_URL": database})
 

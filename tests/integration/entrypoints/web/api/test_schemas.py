@@ -9,12 +9,12 @@ from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
 
 from orderwright import models
-from orderwright.application.feed.envelope import Envelope, public_event
-from orderwright.application.outgoing_webhooks import event_types
-from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder, build_test_message
-from orderwright.application.ports.dead_letters import DeadLetterState
-from orderwright.application.projections.order_stages import FULFILLMENTS, ORDER_STATUSES, PAYMENTS
-from orderwright.application.submission import input_types, schema
+from orderwright.application.back_office.outgoing_webhooks import event_types
+from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder, build_test_message
+from orderwright.application.pipeline.feed.envelope import Envelope, public_event
+from orderwright.application.pipeline.ports.dead_letters import DeadLetterState
+from orderwright.application.pipeline.projections.order_stages import FULFILLMENTS, ORDER_STATUSES, PAYMENTS
+from orderwright.application.pipeline.submission import input_types, schema
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.returns import ReturnStatus
 from orderwright.entrypoints.client.client import ReturnStatusName

@@ -18,7 +18,7 @@ SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
 
 @pytest.fixture(autouse=True)
 def _keep_logging_config(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
 
 
 def example_path(route: Route) -> str:

@@ -12,8 +12,8 @@ from openpyxl import load_workbook
 from typer.testing import CliRunner
 from werkzeug.datastructures import MultiDict
 
-from orderwright.application.orders.commands import ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.orders.commands import ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import HoldReason, Service, SettledElsewhere
 from orderwright.domain.personal import Person, Sealed

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.shipping.commands import MarkReadyForPickup, ShipParcel
+from orderwright.application.back_office.shipping.commands import MarkReadyForPickup, ShipParcel
 from orderwright.domain.order.events import Service, SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.registry import app

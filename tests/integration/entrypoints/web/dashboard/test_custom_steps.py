@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import CustomStep, StepResult
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.commands import CancelOrder, CompleteStep, RetryStep
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.bootstrap import Runtime
@@ -160,7 +160,7 @@ def test_data_and_reported_reasons_are_shown_only_with_personal_data(pipeline, s
     assert all(secret in staff.page("/order/o1?reveal=1").text for secret in ("SO-17", "Charles"))
     assert "was refused · call Charles" in staff.page("/attention?reveal=1").text
 
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     table, document = (
         CliRunner().invoke(app, ["orders", "show", "o1", "-o", output], catch_exceptions=False).stdout
         for output in ("table", "json")
@@ -176,7 +176,7 @@ def test_data_and_reported_reasons_are_shown_only_with_personal_data(pipeline, s
 
 def test_the_cli_shows_the_error_of_a_step_that_is_no_longer_retried(pipeline, monkeypatch):
     submit(pipeline, "o2", "export-fails")
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     table = CliRunner().invoke(app, ["orders", "show", "o2"], catch_exceptions=False).stdout
     job = table.partition("FAILED JOB")[2].partition("\n\n")[0]
     assert all(text in job for text in ("the step erp", "the ERP has no such customer", "none until an operator"))

@@ -6,7 +6,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from tests.kit.orders import CUPS
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser

@@ -9,8 +9,8 @@ from urllib.parse import urlencode
 
 import pytest
 
-from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.support.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
@@ -153,7 +153,7 @@ def test_unexpected_error_shows_only_a_log_reference(client: SessionClient, monk
     def fail(*_: Any, **__: Any) -> None:
         raise RuntimeError("secret words")
 
-    monkeypatch.setattr("orderwright.application.orders.order_list.OrderListQuery.find", fail)
+    monkeypatch.setattr("orderwright.application.back_office.orders.order_list.OrderListQuery.find", fail)
     client.sign_in()
     response = client.request("GET", "/orders")
     assert response.status == 500

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.orders.order_status import describe_status
-from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.back_office.orders.order_status import describe_status
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Pending
 from orderwright.domain.process.stock.promise_dates import Promise

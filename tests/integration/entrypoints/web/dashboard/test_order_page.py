@@ -9,10 +9,10 @@ from psycopg.sql import SQL
 from typer.testing import CliRunner
 
 from orderwright import commands as c
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.settings.loader import load
-from orderwright.application.stock.products import save_names
+from orderwright.application.back_office.stock.products import save_names
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.payment import Disputed
 from orderwright.domain.process.core.events import RecoveryChecked
@@ -68,7 +68,7 @@ def test_units_of_an_uncharged_order_are_cancelled_from_a_hint_and_leave_the_tot
 
 
 def test_the_cli_marks_waiting_and_cancelled_units_but_keeps_its_json(staff, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     staff.order("o1", CUP, POT)
     staff.do(c.CancelOrder("o1", lines={1: 1}))
     shown = CliRunner().invoke(app, ["orders", "show", "o1", "-o", "table"]).stdout
@@ -278,7 +278,7 @@ def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monk
     assert "€0.00" not in page
     assert "partly refunded" in staff.rows("/orders?payment=partially_refunded")[0]
 
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     shown = CliRunner().invoke(app, ["orders", "show", "o1", "-o", "table"]).stdout
     assert re.search(r"BALANCE\s.*\sEUR 24.99 +EUR 24.99 +EUR 10.00 +EUR 0.00 +EUR 0.00", shown, re.DOTALL)
 
@@ -294,7 +294,7 @@ def test_staff_record_a_partial_repayment_and_keep_the_rest_in_the_dashboard_and
     staff.browser.submit(form, "/settle/", amount_major="20", note="PayPal")
     assert "Repaid to the customer €20.00 Net paid €4.99 Owed to the customer €4.99" in text(staff.html())
 
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     assert "4.99" in CliRunner().invoke(app, "attention settle o1 outside-2499 --amount 0.09 --reason PayPal").stderr
     assert CliRunner().invoke(app, "attention settle o1 outside-2499-1 --amount 0.09 --reason PayPal").exit_code == 0
     staff.browser.submit("/settle/o1?item=outside-2499-2", "/keep-rest/", note="fee")
@@ -327,7 +327,7 @@ def test_staff_keep_an_excess_and_reverse_a_payment_in_the_dashboard_and_the_cli
     assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())
     assert "/reverse-payment/" not in staff.html()
 
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="25.19", excess="0.20")
     assert CliRunner().invoke(app, "payments keep-excess o1 --amount 0.20").exit_code == 0
     assert "valid numbers: 2 (" in CliRunner().invoke(app, "payments reverse o1").stderr
@@ -344,7 +344,7 @@ def test_staff_record_an_excess_in_the_dashboard_the_cli_and_the_client(staff, m
     assert "€5.01 is owed" in text(staff.html())
     assert "Record overpayment" in staff.html()
     staff.browser.submit("/order/o1", "/record-payment/", amount_major="24.99", excess="24.99")
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     repeated = CliRunner().invoke(app, "orders collect o1 --how elsewhere --amount 24.99 --key second")
     assert repeated.exit_code == 0
     assert "nothing to do" in repeated.stderr
@@ -361,7 +361,7 @@ def test_staff_find_an_order_with_money_still_to_pay_and_record_it(staff, waits,
     staff.order("o2", CUP)
     [row] = staff.rows("/orders?awaits_payment=1")
     assert "€24.99 to pay awaiting payment" in row
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     for arguments in (["list", "--awaits-payment"], ["show", "o1"]):
         assert "awaiting_payment" in CliRunner().invoke(app, ["orders", *arguments, "-o", "table"]).stdout
     assert "Net paid €0.00 Still to pay by Invoice €24.99" in text(staff.html())

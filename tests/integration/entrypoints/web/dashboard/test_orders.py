@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright import Client, commands
-from orderwright.application.breakers.model import State
-from orderwright.application.orders.commands import HoldOrder
-from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.settings.loader import load
-from orderwright.application.submission.schema import OrderSubmission
-from orderwright.application.submission.to_event import to_placed
+from orderwright.application.back_office.orders.commands import HoldOrder
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.ports.store import AppendRequest, Meta
+from orderwright.application.pipeline.settings.loader import load
+from orderwright.application.pipeline.submission.schema import OrderSubmission
+from orderwright.application.pipeline.submission.to_event import to_placed
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldReason
@@ -89,7 +89,7 @@ def test_email_search_keeps_the_email_address_out_of_the_url(
 def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
     shop: PostgresPipeline, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     with Client.connect(database, by="test") as client:
         client.submit(document(order_id="o1", payment={"token": "cus_first/pm_1"}))
         client.execute(commands.ChangePaymentToken("o1", token="cus_second/pm_2"))

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright import commands as c
-from orderwright.application.shipping.barcodes import barcode_number
-from orderwright.application.shipping.packing import PackParcel
-from orderwright.application.submission import parse_order, to_placed
+from orderwright.application.back_office.shipping.barcodes import barcode_number
+from orderwright.application.back_office.shipping.packing import PackParcel
+from orderwright.application.pipeline.submission import parse_order, to_placed
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
@@ -77,7 +77,7 @@ class Packer:
 
 @pytest.fixture
 def packer(shop, database, make_dashboard, monkeypatch):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     shop.policy = Policy(sender="person", warehouse_setups={"south": WarehouseSetup(sender="person", buys_label=True)})
     shop.receive("cup", 200)
     shop.receive("pot", 5)

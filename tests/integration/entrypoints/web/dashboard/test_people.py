@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 
 from orderwright import Client, CommandRefused, commands
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.commands.handler import CommandHandler
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.customer.app import CustomerApplication
 from orderwright.entrypoints.web.dashboard.roles import Role

@@ -7,9 +7,9 @@ from msgspec import json
 from msgspec.structs import replace
 from werkzeug.datastructures import MultiDict
 
-from orderwright.application.orders.commands import CancelOrder, HoldOrder
-from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
-from orderwright.application.shipping.packing import PackParcel
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder
+from orderwright.application.back_office.shipping.commands import ReportShortPick, ShipParcel
+from orderwright.application.back_office.shipping.packing import PackParcel
 from orderwright.domain.order.events import HoldReason, Service
 from orderwright.domain.personal import Person, Sealed
 from orderwright.domain.process import Policy
@@ -76,7 +76,7 @@ def confirm(browser, response):
 
 
 def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, admin, monkeypatch):
-    monkeypatch.setattr("orderwright.application.shipping.pick_list_pages.PAGE_SIZE", 2)
+    monkeypatch.setattr("orderwright.application.back_office.shipping.pick_list_pages.PAGE_SIZE", 2)
     expected = {
         "": ["o2", "o10"],  # the express parcel is the third oldest
         "page=2": ["o9", "o1"],

@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from orderwright import commands
-from orderwright.application.shipping.packing import UnpackParcel
+from orderwright.application.back_office.shipping.packing import UnpackParcel
 from orderwright.domain.process import Policy
 from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.web.dashboard.roles import Role

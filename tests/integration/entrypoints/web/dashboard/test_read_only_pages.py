@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.breakers.model import State
-from orderwright.application.projections.order_stages import STAGES
-from orderwright.application.queries.display_formatting import SERVICES, format_duration
+from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.projections.order_stages import STAGES
+from orderwright.application.pipeline.queries.display_formatting import SERVICES, format_duration
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright import Client, CommandRefused, commands
-from orderwright.application.dead_letters import search
-from orderwright.application.orders.business_rules import HoldRule
+from orderwright.application.back_office.orders.business_rules import HoldRule
+from orderwright.application.pipeline.dead_letters import search
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.cli.registry import app

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands
-from orderwright.application.reports.sales_summary import Limit
+from orderwright.application.back_office.reports.sales_summary import Limit
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.values import Money
@@ -92,7 +92,7 @@ def test_a_period_past_the_limit_shows_no_partial_totals_and_can_be_downloaded(a
     assert "takes a while" in admin.page(PERIOD).text
     assert "Sales after refunds" in admin.page(f"{PERIOD}&totals=yes").text
     monkeypatch.setattr(reports, "REQUESTED_LIMIT", limit)
-    monkeypatch.setattr("orderwright.application.reports.sales_summary.sales_rows", None)
+    monkeypatch.setattr("orderwright.application.back_office.reports.sales_summary.sales_rows", None)
     page = admin.page(f"{PERIOD}&totals=yes").text
     assert f"at most {limit.events} shipments" in page
     assert "Sales after refunds" not in page

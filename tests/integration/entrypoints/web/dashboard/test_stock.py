@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.shipping.packing import PackParcel
+from orderwright.application.back_office.shipping.packing import PackParcel
 from orderwright.domain.order import Service
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step

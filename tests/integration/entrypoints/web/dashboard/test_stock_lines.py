@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.stock_changes import StockAddition
-from orderwright.application.shipping.packing import PackParcel
-from orderwright.application.stock.commands import ReceiveRest
-from orderwright.application.stock.count_batches import CountRun
+from orderwright.application.back_office.shipping.packing import PackParcel
+from orderwright.application.back_office.stock.commands import ReceiveRest
+from orderwright.application.back_office.stock.count_batches import CountRun
+from orderwright.application.pipeline.commands.handler import CommandHandler
+from orderwright.application.pipeline.commands.stock_changes import StockAddition
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.values import OrderLine

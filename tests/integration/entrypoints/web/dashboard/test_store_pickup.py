@@ -5,8 +5,8 @@ import json
 import pytest
 
 from orderwright import commands
-from orderwright.application.commands.result import Status
-from orderwright.application.submission import Refusal, parse_order
+from orderwright.application.pipeline.commands.result import Status
+from orderwright.application.pipeline.submission import Refusal, parse_order
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused
 from tests.kit.postgres.projections import catch_up

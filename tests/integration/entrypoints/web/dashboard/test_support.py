@@ -6,9 +6,9 @@ from datetime import datetime, timedelta
 import pytest
 
 from orderwright import Client, commands
-from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.reports import sales_journal
-from orderwright.application.time_input import start_of_day
+from orderwright.application.back_office.orders.flag_shop_change import FlagShopChange
+from orderwright.application.back_office.reports import sales_journal
+from orderwright.application.support.time_input import start_of_day
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.process import Policy
@@ -63,7 +63,7 @@ def test_search_finds_order_numbers_and_pasted_tracking_numbers(shop, database, 
 
 
 def test_a_search_with_too_many_matches_says_so(shop, database, admin, monkeypatch):
-    monkeypatch.setattr("orderwright.application.orders.order_list.MAX_MATCHES", 2)
+    monkeypatch.setattr("orderwright.application.back_office.orders.order_list.MAX_MATCHES", 2)
     shop.place("A-1", "B-1", "C-1")
     catch_up(database)
     assert "Only the newest" in admin.follow(admin.post("/search", {"search": "1"}))

@@ -4,7 +4,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from tests.kit.servers.easypost import FakeEasyPost
 

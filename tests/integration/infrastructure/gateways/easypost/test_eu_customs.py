@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import Person
 from orderwright.infrastructure.gateways.missing_settings import recommended_settings

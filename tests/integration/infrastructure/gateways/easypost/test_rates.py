@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
-from orderwright.application.conformance.carrier import allowed_rates_check
+from orderwright.application.back_office.conformance import CHECKS, CheckRunner, run_checks
+from orderwright.application.back_office.conformance.carrier import allowed_rates_check
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.domain.values import Money
@@ -185,7 +185,7 @@ def test_the_conformance_check_names_allowed_entries_that_match_no_rate(account,
 
 @pytest.mark.parametrize(("allowed", "warns"), [("usps,UPS:Ground", True), ("usps", False)])
 def test_services_check_warns_about_unmatched_entries_without_failing(account, monkeypatch, allowed, warns):
-    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.setitem(CHECKS, "carrier", ())  # the other checks have their own tests
     settings = {**account.settings("MAIN"), "warehouse_service": "manual", "easypost_standard_rates": allowed}
     environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}

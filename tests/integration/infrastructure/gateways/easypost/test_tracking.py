@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.pipeline.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.outside import TrackParcel
 from orderwright.infrastructure.postgres.feature_tables import FeatureTables
 from tests.integration.infrastructure.gateways.easypost.label_request import send

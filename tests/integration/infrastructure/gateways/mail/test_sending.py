@@ -17,8 +17,8 @@ import pytest
 from msgspec import structs
 from pydantic import SecretStr
 
-from orderwright.application.email_addresses import Mailbox
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.pipeline.settings.startup_settings import Settings
+from orderwright.application.support.email_addresses import Mailbox
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted

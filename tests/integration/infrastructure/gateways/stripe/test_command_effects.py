@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
-from orderwright.application.orders.order_status import describe_holds
-from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.back_office.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.back_office.orders.order_status import describe_holds
+from orderwright.application.back_office.shipping.commands import ShipParcel
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways.stripe.metadata import Installation

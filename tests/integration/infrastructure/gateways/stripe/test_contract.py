@@ -15,7 +15,7 @@ from uuid import uuid4
 import msgspec
 import pytest
 
-from orderwright.application.conformance import CHECKS, Check
+from orderwright.application.back_office.conformance import CHECKS, Check
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway

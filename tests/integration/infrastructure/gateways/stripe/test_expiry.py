@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.attention.commands import DismissItem
-from orderwright.application.orders.commands import CancelOrder, HoldOrder
-from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.back_office.attention.commands import DismissItem
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder
+from orderwright.application.back_office.shipping.commands import ShipParcel
 from orderwright.domain.order import HoldReason, SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.context import Context, StepResult

@@ -7,7 +7,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.back_office.orders.commands import CancelOrder
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.domain.outside import PaymentCaptured, PaymentVoided
 from orderwright.infrastructure.gateways.stripe import settlement

@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.orders.commands import CancelOrder
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.orders.commands import CancelOrder
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore

@@ -4,10 +4,10 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.doctor.installation import services
-from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.settings.loader import load
+from orderwright.application.back_office.doctor.installation import services
+from orderwright.application.back_office.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways import health

@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.payments.commands import SyncPayment
-from orderwright.application.payments.refund_commands import RefundOrder
+from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.back_office.payments.refund_commands import RefundOrder
 from tests.kit.shop.stripe_order import CUPS_AND_SHIPPING, TOTAL, OneOrder, capture, refund
 
 

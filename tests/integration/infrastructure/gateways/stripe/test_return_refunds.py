@@ -7,10 +7,10 @@ from decimal import Decimal
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.customer_page.content import _refunds
-from orderwright.application.reports.period import Period
-from orderwright.application.reports.returns import return_rows
-from orderwright.application.returns.queries import ReturnsQuery
+from orderwright.application.back_office.customer_page.content import _refunds
+from orderwright.application.back_office.reports.period import Period
+from orderwright.application.back_office.reports.returns import return_rows
+from orderwright.application.back_office.returns.queries import ReturnsQuery
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Address

@@ -2,8 +2,8 @@
 
 import pytest
 
-from orderwright.application.intake.accept import Intake
-from orderwright.application.payments.refund_commands import RefundOrder
+from orderwright.application.back_office.payments.refund_commands import RefundOrder
+from orderwright.application.pipeline.intake.accept import Intake
 from orderwright.domain.errors import CommandRefused
 from tests.kit.intake_fakes import order
 from tests.kit.shop.pipeline import drive

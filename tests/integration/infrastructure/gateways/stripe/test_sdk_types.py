@@ -15,7 +15,7 @@ import stripe
 from pydantic import BaseModel, TypeAdapter, ValidationError
 from stripe import params
 
-from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+from orderwright.application.back_office.conformance import CHECKS, CheckRunner, run_checks
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.gateways.stripe import objects, webhook_events
 from orderwright.infrastructure.gateways.stripe.client import VERSION

@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
-from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.back_office.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.simulator.stripe import request_bodies, routes
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 
-from orderwright.application.ports.projector import RebuildInProgress
+from orderwright.application.pipeline.ports.projector import RebuildInProgress
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, bulk_load, child_loader, status, verify

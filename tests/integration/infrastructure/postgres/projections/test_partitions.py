@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.ports.partition_hashing import partition_of
-from orderwright.application.ports.store import LeaseOwner
-from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.ports.partition_hashing import partition_of
+from orderwright.application.pipeline.ports.store import LeaseOwner
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.streams import partition_key
 from orderwright.infrastructure.postgres.leases import PostgresLeases

@@ -12,10 +12,10 @@ from datetime import timedelta
 import psycopg
 import pytest
 
-from orderwright.application.ports.projector import Stopped
-from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
-from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.pipeline.ports.projector import Stopped
+from orderwright.application.pipeline.projections.envelope import EventEnvelope
+from orderwright.application.pipeline.projections.order_stages import FULFILLMENTS, PAYMENTS
+from orderwright.application.pipeline.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, status, verify
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries, StockLevels

@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.ports.projector import RefillPending
-from orderwright.application.settings.loader import load
+from orderwright.application.pipeline.ports.projector import RefillPending
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_scanner
 from orderwright.entrypoints.bootstrap.web import pipeline_collector

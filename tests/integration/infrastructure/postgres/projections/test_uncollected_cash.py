@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.queries.point_in_time import order_events
+from orderwright.application.pipeline.queries.point_in_time import order_events
 from tests.kit.event_histories import store_events
 from tests.kit.paths import ROOT
 from tests.kit.postgres.backups import execute

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from orderwright.application.privacy.customer_orders import obligations
+from orderwright.application.back_office.privacy.customer_orders import obligations
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused, Incident

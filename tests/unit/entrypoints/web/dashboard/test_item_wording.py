@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from orderwright.application.attention.source import AttentionItem
+from orderwright.application.back_office.attention.source import AttentionItem
 from orderwright.domain.process.core.attention_item import Action, ActionName, Kind
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff
 from tests.kit.paths import ROOT
@@ -19,9 +19,12 @@ SOURCES = [
     ROOT / "domain/process/shipping/goods_checks.py",
     ROOT / "domain/process/shipping/parcel_notices.py",
     ROOT / "domain/process/payments/shop_advice.py",
-    ROOT / "application/shops/legacy_reads.py",
-    *ROOT.glob("application/attention/sources/*.py"),
-    *(ROOT / f"application/shops/{name}.py" for name in ("details", "lines", "orders", "refunds", "shipments")),
+    ROOT / "application/connectors/shops/legacy_reads.py",
+    *ROOT.glob("application/back_office/attention/sources/*.py"),
+    *(
+        ROOT / f"application/connectors/shops/{name}.py"
+        for name in ("details", "lines", "orders", "refunds", "shipments")
+    ),
 ]
 """The modules that write the sentences of items."""
 

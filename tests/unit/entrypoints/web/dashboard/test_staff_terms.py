@@ -2,7 +2,7 @@
 
 from datetime import UTC
 
-from orderwright.application.commands.result import Effect, StockChange, effect_text
+from orderwright.application.pipeline.commands.result import Effect, StockChange, effect_text
 from orderwright.domain.text import product, upper_first
 from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard.formatting import readable

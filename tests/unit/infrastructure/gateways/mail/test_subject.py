@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.application.email_addresses import Mailbox
+from orderwright.application.support.email_addresses import Mailbox
 from orderwright.infrastructure.gateways.mail.message import Sender, compose
 
 

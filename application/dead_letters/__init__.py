@@ -1,8 +1,0 @@
-"""Dead-letter queue (DLQ) management: inspect, retry, edit, discard, restore and resolve failed jobs and messages."""
-
-from orderwright.application.dead_letters.bulk_actions import Redrive, RedriveProgress
-from orderwright.application.dead_letters.decisions import Outcome
-from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.application.dead_letters.manager import DeadLetterManager
-
-__all__ = ["DeadLetterManager", "Outcome", "Redrive", "RedriveProgress", "parse_filter"]
