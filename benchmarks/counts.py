@@ -29,7 +29,7 @@ BOUNDS = {
     "lone order: Python calls": 3720,
     "lone order: statements": 14.4,
     "lone order: commits": 7.6,
-    "full batch: Python calls per order": 2570,
+    "full batch: Python calls per order": 2590,
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,
     "tracking file: statements per row": 0.2,

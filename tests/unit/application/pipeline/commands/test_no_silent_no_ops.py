@@ -45,6 +45,7 @@ INTERNAL = {
     "_UndatedCount": "It is `CountStock` with one more doubt.",
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
     "ChangeAddressKeepingHold": "It is `ChangeAddress` without the release of a hold.",
+    "ReceiveRest": "It is `ReceiveStock` with a precondition.",
     "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
     **dict.fromkeys(
         ("ShipCheckedParcel", "MarkCheckedReady", "MarkCheckedCollected"),
