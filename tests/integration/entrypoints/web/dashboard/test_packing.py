@@ -182,7 +182,7 @@ def test_the_routes_that_warehouse_staff_can_use():
     names = {role: {route.name for route in ROUTES if route.required_role is role} for role in Role}
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
-        *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
+        *("dead_letters", "dead_letters_filter", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
         *("today", "search_help", "products", "open_in_shop", "sku", "stock_history_export"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
