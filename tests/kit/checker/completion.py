@@ -206,8 +206,8 @@ def _compare_emails(evidence: Evidence) -> Findings:
 
 
 def _part_and_ordinal(row: Row) -> str:
-    """Extract the part and ordinal from an email's key, `order:notify[:restore-TIME]:part:ordinal`."""
-    return ":".join(row["key"].split(":")[-2:])
+    """Extract the end of an email's key, `order:notify[:restore-TIME]:part:ordinal[:checksum of a box's number]`."""
+    return re.sub(r"^.*:notify:(restore-\d+:)?", "", row["key"])
 
 
 def _run_name(row: Row) -> str:
