@@ -11,10 +11,13 @@ from orderwright import commands as c
 from orderwright.application.back_office.customer_page.content import order_content
 from orderwright.application.back_office.reports.shipments import shipment_rows
 from orderwright.application.pipeline.projections.order_summary import fold_order
+from orderwright.commands import ShipParcel
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.accounts.parcel_cash import shares
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.orders.notifications import _idempotency_key
 from orderwright.domain.process.payments.cash_on_delivery import payment_on_delivery
 from orderwright.entrypoints.web.dashboard.order_history import tell_story
 from tests.kit.emails import mail_server_of, text_of
@@ -86,6 +89,14 @@ def test_each_email_lists_its_box_and_what_follows(shop, service):
     assert ("1 x Cup" in following, "1 x Pot" in following) == (True, True)
     shipped, following = last.split("DHL T2")
     assert ("1 x Cup" in shipped, "1 x Pot" in shipped, " x " in following) == (True, True, False)
+
+
+def test_the_email_of_a_box_gets_a_new_key_if_its_number_is_corrected(shop, first_box):
+    [sent] = shipping_emails(shop)
+    job = JobKey("o1", Step.NOTIFY, 2, 1)
+    assert _idempotency_key(shop.view("o1"), job, None) == sent.key
+    shop.handler.execute(ShipParcel("o1", parcel=2, tracking="T-corrected", correct=True), actor="test")
+    assert _idempotency_key(shop.view("o1"), job, None) != sent.key
 
 
 @pytest.mark.parametrize("in_one_report", [True, False])
