@@ -42,7 +42,7 @@ RUN sh /build/add_shop_packages.sh /opt/orderwright /opt/orderwright-shop \
     && /opt/orderwright/bin/pip uninstall --quiet --yes pip
 
 FROM ${PYTHON_IMAGE}
-ARG VERSION=0.11.0
+ARG VERSION=0.12.0
 ARG REVISION=unknown
 ARG CREATED=1970-01-01T00:00:00Z
 LABEL org.opencontainers.image.title="Orderwright" \

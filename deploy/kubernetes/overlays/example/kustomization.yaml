@@ -14,7 +14,7 @@ resources:
 images:
   - name: orderwright
     newName: registry.example/orderwright
-    newTag: 0.11.0
+    newTag: 0.12.0
 patches:
   - path: config.yaml
   - path: worker.yaml
