@@ -9,12 +9,13 @@ import pytest
 from tests.kit import stored_formats
 from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_MIGRATION, PREVIOUS_RELEASE, checkout_release
 
 
 def test_the_record_of_stored_formats_includes_the_previous_release(tmp_path):
     migrations = (checkout_release(PREVIOUS_RELEASE, tmp_path, {}).source / "migrations").glob("[0-9]*.sql")
     newest = max(int(path.name[:4]) for path in migrations)
+    assert newest == PREVIOUS_MIGRATION
     assert stored_formats.released()["migration"] >= newest, "Record the release, as CONTRIBUTING.md describes."
 
 
