@@ -77,9 +77,9 @@ class Case:
 
 
 CASES = {
-    "8-clients": Case(throughput, Workload(clients=8)),
+    "8-clients": Case(throughput, Workload(clients=8), rounds=9),
     "8-clients-300ms": Case(throughput, Workload(clients=8, latency_ms=300), peers=[FASTEST_PEER]),
-    "1-client": Case(throughput, Workload(clients=1), peers=[FASTEST_PEER]),
+    "1-client": Case(throughput, Workload(clients=1), peers=[FASTEST_PEER], rounds=9),
     "lone": Case(lone_order, Workload(orders=15, counts_statements=True), rounds=1),
     "crash": Case(crash, Workload(orders=40, latency_ms=300, redelivery_s=3), rounds=1),
 }
@@ -142,7 +142,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m benchmarks.peers", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--rounds", type=int, help="by default 3, or 1 for the lone order and the crash")
+    parser.add_argument("--rounds", type=int, help="by default 9, 3 with slow services, and 1 for the other cases")
     parser.add_argument("--orders", type=int, help="orders per run of the throughput cases")
     parser.add_argument("--cases", nargs="+", choices=list(CASES), default=list(CASES))
     parser.add_argument("--peers", nargs="*", choices=list(PEERS))
