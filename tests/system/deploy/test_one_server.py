@@ -40,6 +40,15 @@ def test_every_unit_runs_an_existing_command() -> None:
     assert all(is_command(line.split()) for line in lines)
 
 
+def test_every_optional_unit_in_the_guide_runs_an_existing_command() -> None:
+    guide = (ROOT / "docs/operations/processes.md").read_text(encoding="utf-8")
+    listing = re.search(r"(?s)Enable the optional units that you need:(.*?)\n\n", guide)[1]
+    roles = re.findall(r"`([\w-]+)`", listing)
+    run_by_name = [role for role in roles if not (UNITS / f"orderwright@{role}.service.d").exists()]
+    assert run_by_name == ["watch"]
+    assert is_command(run_by_name)
+
+
 def test_the_unit_for_one_process_has_the_restrictions_of_the_separate_units() -> None:
     def service_section(name: str) -> str:
         return (UNITS / name).read_text().split("\nUser=")[1].partition("[Install]")[0]
