@@ -47,10 +47,17 @@ class OscarShop(ExitStack):
         self.folder = folder
         self._shop_database = shop_database
         self._port, self._api_port = reserve_port(), reserve_port()
-        self._program = Program(folder, {**SETTINGS, "DATABASE_URL": database, "ORDERWRIGHT_OUTBOX_URL": shop_database})
+        environment = {**SETTINGS, "DATABASE_URL": database, "ORDERWRIGHT_OUTBOX_URL": shop_database}
+        self.install(Program(folder, environment), ROOT)
+
+    def install(self, program, source):
+        """Use this CLI, and the example and the library of the checkout `source`, from the next start on."""
+        self._program = program
+        self._python_path = os.pathsep.join([str(self.folder), str(source / "src")])
+        shutil.rmtree(self.folder / "shop", ignore_errors=True)
+        shutil.copytree(source / "examples/oscar_shop/shop", self.folder / "shop")
 
     def start(self):
-        shutil.copytree(ROOT / "examples/oscar_shop/shop", self.folder / "shop")
         (self.folder / "media").mkdir()
         url = f"http://127.0.0.1:{self._port}"
         endpoint = self.staff(f"webhooks add {url}/webhooks/orderwright/ --event '*' --json").json()
@@ -59,7 +66,6 @@ class OscarShop(ExitStack):
         api_url = f"http://127.0.0.1:{self._api_port}"
         self._environment = {
             **os.environ,
-            "PYTHONPATH": os.pathsep.join([str(self.folder), str(ROOT / "src")]),
             "DJANGO_SETTINGS_MODULE": "shop.settings",
             "SHOP_DATABASE_URL": self._shop_database,
             "SHOP_WEBHOOK_SECRET": endpoint["secret"],
@@ -80,7 +86,7 @@ class OscarShop(ExitStack):
             self._oscar = subprocess.Popen(
                 [sys.executable, server, str(self._port)],
                 cwd=self.folder,
-                env=self._environment,
+                env={**self._environment, "PYTHONPATH": self._python_path},
                 stdout=file,
                 stderr=file,
             )
@@ -96,6 +102,9 @@ class OscarShop(ExitStack):
     def start_orderwright(self):
         self._orderwright = self.enter_context(self._program.running("run", "--port", str(self._api_port)))
         await_server(self._api_port)
+
+    def stop_orderwright(self):
+        return self._orderwright.stop()
 
     def kill_orderwright(self):
         self._orderwright.stop(signal.SIGKILL)
@@ -122,10 +131,17 @@ class OscarShop(ExitStack):
     def manage(self, *arguments):
         """Run a management command of the shop."""
         command = [sys.executable, "-m", "django", *arguments]
-        subprocess.run(command, cwd=self.folder, env=self._environment, check=True, timeout=WAIT_S)
+        environment = {**self._environment, "PYTHONPATH": self._python_path}
+        subprocess.run(command, cwd=self.folder, env=environment, check=True, timeout=WAIT_S)
 
     def buy_three(self, sku):
-        """Check out as a guest, and return the order's number once its parcel can ship."""
+        """Check out, and return the order's number once its parcel can ship."""
+        number = self.check_out(sku)
+        self.await_parcel(number)
+        return number
+
+    def check_out(self, sku):
+        """Buy three units as a guest, and return the order's number."""
         browser = Browser(self._port)
         browser.post(f"/basket/add/{PRODUCT_IDS[sku]}/", {"quantity": 3})
         browser.post("/checkout/", {"username": "customer@example.com", "options": "anonymous"})
@@ -133,7 +149,6 @@ class OscarShop(ExitStack):
         browser.get("/checkout/shipping-method/")
         assert browser.post("/checkout/preview/", {"action": "place_order"}) == "/checkout/thank-you/"
         [(number,)] = self.query("SELECT max(number) FROM order_order")
-        self.await_parcel(number)
         return number
 
     def await_parcel(self, number):

@@ -1,9 +1,13 @@
 """Fixtures of the upgrade tests."""
 
+from contextlib import ExitStack
+
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from tests.kit.postgres.backups import execute
+from tests.kit.servers.postgres import memory_directory
+from tests.kit.servers.selection import new_rabbitmq
 from tests.system.upgrade.installation import LOGIN, ROLES
 
 
@@ -17,3 +21,12 @@ def login(empty_database, direct_postgres):
     administrator = direct_postgres.dsn_for(conninfo_to_dict(empty_database)["dbname"])
     for role in (LOGIN, *ROLES):
         execute(administrator, f"DROP OWNED BY {role} CASCADE; DROP ROLE {role}")
+
+
+@pytest.fixture
+def broker_url(tmp_path_factory):
+    """A dedicated node, because the messages of other tests would become dead letters."""
+    with memory_directory(tmp_path_factory.mktemp("rabbitmq")) as directory, ExitStack() as stack:
+        node, cleanup = new_rabbitmq(directory)
+        stack.callback(cleanup)
+        yield node.start()
