@@ -75,7 +75,10 @@ class StockShipped(Event, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class StockAdjusted(Event, frozen=True, kw_only=True):
-    """The quantity on hand was corrected by `quantity`, which is negative for a loss."""
+    """The quantity on hand was corrected by `quantity`, which is negative for a loss.
+
+    The event feed replaces a `reason` that a person typed with `[redacted]`.
+    """
 
     quantity: int
     reason: str

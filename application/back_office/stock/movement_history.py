@@ -17,6 +17,7 @@ from msgspec import msgpack
 
 from orderwright.application.back_office.stock.models import StockMovement
 from orderwright.application.pipeline.engine.stock_cache import StockCache
+from orderwright.application.pipeline.feed.envelope import has_typed_reason
 from orderwright.application.pipeline.ports.store import Meta, RecordedEvent, StockStore
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
@@ -184,7 +185,7 @@ def _movement(recorded: RecordedEvent, on_hand: int, *, personal_data: bool) -> 
             return replace(base, cause="shipment", order_id=decode_id(order_id), parcel=parcel or None)
         case stocks.StockCounted():
             return replace(base, cause="count", at=event.counted_at, counted=event.quantity + event.packed)
-        case _ if _has_typed_reason(recorded.meta) and not personal_data:
+        case _ if has_typed_reason(recorded) and not personal_data:
             return replace(base, is_reason_hidden=True)
         case _:
             return replace(base, reason=event.reason)
@@ -200,7 +201,7 @@ def _includes(recorded: RecordedEvent, previous: RecordedEvent) -> bool:
         return False
     if isinstance(recorded.event, stocks.StockCounted):
         return recorded.event.difference != 0
-    is_correction = previous.event.reason == SHIPPED_BEFORE_COUNT and not _has_typed_reason(previous.meta)
+    is_correction = previous.event.reason == SHIPPED_BEFORE_COUNT and not has_typed_reason(previous)
     return is_correction and isinstance(recorded.event, stocks.StockShipped)
 
 
@@ -208,11 +209,6 @@ def _actor(meta: Meta) -> str:
     """Return who sent the command. A job's metadata has the name of a process instead, which tells staff nothing."""
     is_job = meta.command_id.startswith(f"{meta.causation_id}@")  # the job's key and its fencing token
     return "Orderwright" if is_job else meta.actor
-
-
-def _has_typed_reason(meta: Meta) -> bool:
-    """Return whether a person wrote an adjustment's reason. Like an order's note, it can then name a customer."""
-    return meta.command_id.startswith("adjust:") and not meta.actor.startswith("shop:")  # see `AdjustStock.operation`
 
 
 def _invalid_cursor() -> CommandRefused:

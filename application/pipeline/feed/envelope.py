@@ -18,6 +18,7 @@ from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.public_model import SchemaHandler, object_schema
 from orderwright.domain.redaction import redact_repr
+from orderwright.domain.stock import StockAdjusted
 from orderwright.domain.values import OrderLine
 
 REDACTED = "[redacted]"
@@ -99,7 +100,16 @@ def public_envelope(position: int, stream: str, event: E, recorded_at: datetime)
 
 def from_recorded(recorded: RecordedEvent) -> Envelope[Any]:
     """Build the public form of a recorded event."""
-    return public_envelope(recorded.position, recorded.stream, recorded.event, recorded.recorded_at)
+    event = replace(recorded.event, reason=REDACTED) if has_typed_reason(recorded) else recorded.event
+    return public_envelope(recorded.position, recorded.stream, event, recorded.recorded_at)
+
+
+def has_typed_reason(recorded: RecordedEvent) -> bool:
+    """Return whether a person wrote a stock adjustment's reason. Like an order's note, it can then name a customer."""
+    if type(recorded.event) is not StockAdjusted:
+        return False
+    meta = recorded.meta
+    return meta.command_id.startswith("adjust:") and not meta.actor.startswith("shop:")  # see `AdjustStock.operation`
 
 
 def public_event(event: E) -> E:

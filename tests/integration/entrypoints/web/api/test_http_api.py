@@ -54,6 +54,27 @@ def test_the_read_scope_finds_an_exact_customer_id_with_an_at_sign_but_no_email_
         assert logged.fetchall() == [("api:support",), ("script",)]
 
 
+def test_the_read_scope_gets_no_typed_reason_of_a_stock_adjustment(api):
+    reader = api.tokens.create("stock-report", [Scope.READ], actor="test")
+    for action, body in (
+        ("receive", {"quantity": 9, "delivery": "D-1"}),
+        ("adjust", {"quantity": -1, "reason": "given to Jane Doe"}),
+        ("count", {"quantity": 7, "confirm": True}),
+    ):
+        response = api.send("POST", f"/stock/GIFT/{action}", json={"warehouse": "MAIN", **body})
+        assert response.status == 200, response.json()
+
+    def reasons():
+        items = api.send("GET", "/events?types=StockAdjusted", token=reader).json()["items"]
+        return [item["event"]["reason"] for item in items if item["sku"] == "GIFT"]
+
+    await_that(lambda: len(reasons()) == 2)
+    assert reasons() == ["[redacted]", "count"]
+    assert b"Jane" not in api.send("GET", "/stock/GIFT/history", token=reader).data
+    assert api.send("GET", "/stock/GIFT/history?personal_data=true", token=reader).status == 403
+    assert b"Jane" in api.send("GET", "/stock/GIFT/history?personal_data=true").data
+
+
 def test_submit_distinguishes_new_repeated_and_conflicting_orders(api):
     order, submit = document(order_id="#2026/7"), partial(api.send, "POST", "/orders")
     key = {"Idempotency-Key": "k"}
