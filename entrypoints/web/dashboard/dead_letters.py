@@ -112,7 +112,7 @@ def _search(context: RequestContext, criteria: Filter) -> DeadLetterSearch:
 
 
 def show(context: RequestContext, dead_letter_id: int) -> Page:
-    """Show a dead letter. Its message body is shown only on request and requires the operate role."""
+    """Show a dead letter. Its message body and full error are personal data."""
     revealed = context.shows_personal_data()
     detail = context.runtime.queries.dead_letter.get(dead_letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry

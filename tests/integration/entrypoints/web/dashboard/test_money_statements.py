@@ -4,11 +4,13 @@ import csv
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
+import psycopg
 import pytest
 
 from orderwright import commands as c
 from orderwright.application.back_office.orders.order_status import describe_status
 from orderwright.application.pipeline.projections.order_summary import fold_order
+from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Pending
 from orderwright.domain.process.stock.promise_dates import Promise
@@ -69,6 +71,24 @@ def test_the_export_has_the_total_of_the_list_after_a_cancellation(staff):
     staff.do(c.CancelOrder("o1", lines={1: 1}))
     assert "€14.99" in staff.rows("/orders")[0]
     assert exported(staff)["total"] == "14.99"
+
+
+def test_an_unreadable_order_does_not_block_the_list_or_its_export(staff):
+    for order_id in ("o1", "o2"):
+        staff.order(order_id, CUP, settled=INVOICE)
+        staff.do(c.CancelOrder(order_id, lines={1: 1}))
+    with psycopg.connect(load()[0].database_url.get_secret_value()) as connection:
+        connection.execute(
+            """INSERT INTO events (stream, version, type, schema, data, meta)
+            SELECT stream, max(version) + 1, 'New', 1, '{}', '{}' FROM events WHERE stream = 'order-o2' GROUP BY 1"""
+        )
+    for path in ("/orders", "/orders?awaits_payment=1"):
+        unreadable, readable = (row for row in staff.rows(path) if row.startswith("o"))
+        assert "unknown" in unreadable
+        assert "€14.99" in readable
+        assert "24.99" not in unreadable + readable
+    rows = csv.DictReader(staff.browser.get("/orders.csv").text.splitlines())
+    assert [row["total"] for row in rows] == ["", "14.99"]
 
 
 @pytest.mark.parametrize(
