@@ -132,7 +132,8 @@ class Importer:
     def _flag_skipped(self, order: ShopOrder, tally: Tally, *, is_closed: bool) -> None:
         for change in order.changes:
             if change.suggests_refund or not is_closed:
-                self._flag(FlagShopChange(order.order_id, change=change), tally)
+                revision = order.refund_revision if change is ShopChange.PARTIALLY_REFUNDED else ""
+                self._flag(FlagShopChange(order.order_id, change=change, revision=revision), tally)
         if not (order.changes or is_closed):
             tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
 

@@ -87,6 +87,8 @@ class ShopOrder:
         order: The document to submit, or None if the order is skipped.
         skipped: Why the order must not be shipped, or None.
         changes: The changes to report with `FlagShopChange` if this skipped order was submitted earlier.
+        refund_revision: The `revision` to report with a partial refund. It changes with each further refund, and is
+            empty if the export does not show the refunds.
         warnings: The optional values that were omitted or changed, and the readings that were assumed.
     """
 
@@ -98,6 +100,7 @@ class ShopOrder:
     order: dict[str, Any] | None = field(default=None, repr=False)
     skipped: SkipReason | None = None
     changes: tuple[ShopChange, ...] = ()
+    refund_revision: str = ""
     warnings: tuple[str, ...] = ()
 
 
@@ -165,6 +168,10 @@ class ExportedOrder(ABC):
     @abstractmethod
     def skip_reasons(self) -> set[SkipReason]: ...
 
+    def refund_revision(self) -> str:
+        """Return a text that changes with each refund, or "" if the export shows none."""
+        return ""
+
     @abstractmethod
     def amounts(self) -> ExportedAmounts: ...
 
@@ -186,6 +193,7 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
         if options.include_fulfilled and SkipReason.FULFILLED in reasons:
             reasons -= {SkipReason.FULFILLED, SkipReason.PARTIALLY_FULFILLED, SkipReason.OTHER_STATUS}
         blocking = reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons
+        refund_revision = exported.refund_revision() if SkipReason.PARTIALLY_REFUNDED in blocking else ""
         date, warnings = exported.ordered_at(), list[str]()
         order: dict[str, Any] | None = None
         ordered_at = parse_date(date, options.zone, exported.date_format) if date else None
@@ -219,6 +227,7 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
         order=order,
         skipped=skipped,
         changes=_shop_changes(skipped, blocking),
+        refund_revision=refund_revision,
         warnings=tuple(dict.fromkeys(warnings)),
     )
 

@@ -126,6 +126,13 @@ class TableOrder(ExportedOrder):
             )
         return {reason for reason in reasons if reason}
 
+    def refund_revision(self) -> str:
+        """Return the refunded amount without the zero decimals that a spreadsheet drops. It need not be valid."""
+        amount = self._fields.get("refunded", "").replace(",", ".")
+        if not re.search("[1-9]", amount):
+            return ""
+        return amount.rstrip("0").removesuffix(".") if "." in amount else amount
+
     def details(self) -> Details:
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:

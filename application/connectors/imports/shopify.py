@@ -68,6 +68,10 @@ class ShopifyOrder(ExportedOrder):
             reasons.discard(SkipReason.PARTIALLY_FULFILLED)
         return {reason for reason in reasons if reason}
 
+    def refund_revision(self) -> str:
+        refunds = self._order.array("refunds")
+        return f"{len(refunds)} refunds" if refunds else ""
+
     def amounts(self) -> ExportedAmounts:
         order, items = self._order, self._order.children("line_items")
         order.require("total_price", "line_items")

@@ -71,6 +71,10 @@ class WooCommerceOrder(ExportedOrder):
                 reasons.add(reason)
         return reasons
 
+    def refund_revision(self) -> str:
+        refunds = self._order.array("refunds")
+        return f"{len(refunds)} refunds" if refunds else ""
+
     def amounts(self) -> ExportedAmounts:
         order = self._order
         order.require("total", "line_items")

@@ -194,6 +194,45 @@ def test_a_refund_after_shipment_is_not_listed_but_settlement_requires_a_decisio
     operator.run(f"{receive} --earlier-refunds ignore")
 
 
+def refunded_shopify_rows(*amounts):
+    return shopify_rows({"Financial Status": "partially_refunded", "Refunded Amount": f"{sum(amounts):.2f}"})
+
+
+def refunded_shopify_order(*amounts):
+    return shopify_order(financial_status="partially_refunded", refunds=[{"id": amount} for amount in amounts])
+
+
+def refunded_woocommerce_order(*amounts):
+    return woocommerce_order(refunds=[{"id": amount, "total": f"-{amount}.00"} for amount in amounts])
+
+
+@pytest.mark.parametrize(
+    ("paid", "refunded"),
+    [
+        (shopify_rows, refunded_shopify_rows),
+        (shopify_order, refunded_shopify_order),
+        (woocommerce_order, refunded_woocommerce_order),
+    ],
+)
+def test_a_second_partial_refund_holds_the_order_again(operator, submit, paid, refunded):
+    submit(paid(), "--sku-from-name")
+    assert submit(refunded(5))["flagged"] == 1
+    [item] = [item for item in operator.items() if item.kind == "shop_change"]
+    operator.run(f"orders release '{item.order_id}'")
+    assert "flagged" not in submit(refunded(5))
+    assert submit(refunded(5, 10))["flagged"] == 1
+    assert "flagged" not in submit(refunded(5))
+    assert shipments(operator) == []
+    assert "shop_change" in [item.kind for item in operator.items()]
+
+
+def test_a_refunded_amount_that_a_spreadsheet_has_reformatted_is_no_further_refund(submit):
+    submit(shopify_rows())
+    amounts = ["5.00", "5", "5,0", "50", "50.50", "50,5"]
+    reports = [submit(shopify_rows({"Refunded Amount": amount})) for amount in amounts]
+    assert ["flagged" in report for report in reports] == [True, False, False, True, True, False]
+
+
 def test_a_refund_after_shipment_holds_the_replacement(operator, submit):
     submit(shopify_order())
     shipped = shipments(operator)
