@@ -28,6 +28,7 @@ _MAX_OMITTED_CELLS = 10  # a line that lacks more cells than this is part of a r
 _DELIMITERS = ",;\t|"
 _NUMBER = re.compile(rf"[+-]?[0-9][0-9.,]*({re.escape(FORMATTED)}|{re.escape(UNCALCULATED)})?")
 _SPLIT_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}(\.[0-9]+)?")
+_NOTE = re.compile(r"(note|comment|remark|memo)s?|notiz(en)?|kommentare?|bemerkung(en)?")
 _THREE_ZEROS = re.compile(r"[+\u2212-]?([0-9]+)([.,])000")
 _UNCLOSED_QUOTE = 'a quote (") is not closed at the end of its cell; close it, or write "" for a literal quote'
 _CUT_OFF = "the file appears to be cut off inside this row"
@@ -398,7 +399,7 @@ def _aligned(
     """Pad short rows, and reject rows in which an unquoted delimiter may have shifted the cells.
 
     Surplus empty cells are allowed only if every row has as many. `1,200` counts as two cells only if every row is
-    as wide as the header and the second cell has a named column.
+    as wide as the header and the second cell has a named column that is not for notes, such as `bin` or `price`.
     """
     width, lengths = len(header.names), set()
     surplus = split = None
@@ -419,7 +420,8 @@ def _aligned(
                     "without commas, or separate the columns with semicolons",
                     field=locate(line),
                 )
-                if pair[1] == "000" or not header.names[index + 1]:
+                following = header.names[index + 1]
+                if pair[1] == "000" or not following or _NOTE.fullmatch(normalize_header(following)):
                     raise split
         if split and lengths != {width}:
             raise split
