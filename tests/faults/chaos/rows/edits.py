@@ -15,7 +15,8 @@ def during_an_edit(run: Run) -> None:
     await_that(lambda: run.count("FulfillmentPlanned"), within_s=30)
     run.arm("after_call_before_commit:kill@1")
     run.shop.operator.receive([("EAST", sku, 1)])
-    assert run.command("orders", "edit", order["order_id"], "--swap", f"1:{sku}:9.50", "--payment", "tok_edit") == 0
+    options = ("--swap", f"1:{sku}:9.50", "--payment", "tok_edit", "--yes")  # no projector may have read the new SKU
+    assert run.command("orders", "edit", order["order_id"], *options) == 0
     run.await_fired(1)
     run.arm("none")
     run.await_closed(1)

@@ -109,11 +109,31 @@ def test_sold_out_digital_and_held_goods_are_not_unknown_skus(operator):
     assert settle(operator) == [("o2", "sku-p%2Ct")]
 
 
+def test_an_edit_to_a_mistyped_sku_needs_confirmation(operator):
+    operator.place()
+    settle(operator)
+    position = operator.shop.store.head()
+    for options in ("--swap 2:cupp", "--swap 2:cupp --dry-run", "--add cupp:1:5.00 --paid-by Cash"):
+        refusal = " ".join(operator.run(f"orders edit o1 {options}", 3).stderr.split())
+        assert "The SKU cupp is unknown. Did you mean cup?" in refusal
+        assert "--yes" in refusal
+    assert operator.shop.store.head() == position
+    operator.run("orders edit o1 --swap 2:cupp --key first --yes")
+    assert "already done" in operator.run("orders edit o1 --swap 2:cupp --key first").output
+
+
+def test_an_edit_to_a_sku_that_no_projector_has_read_needs_no_confirmation(operator, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", "north")
+    operator.place()
+    operator.run("stock receive north lid 1 --delivery lids")
+    operator.run("orders edit o1 --swap 2:lid")
+
+
 def test_a_dismissal_ends_with_its_backorder(operator):
     operator.place(lines=(CUPS, TYPO), policy=ShippingPolicy.COMPLETE)
     settle(operator)
     operator.run("attention dismiss o1 sku-p%2Ct --reason new")
-    operator.run("orders edit o1 --swap 2:pott")
+    operator.run("orders edit o1 --swap 2:pott --yes")
     assert settle(operator) == [("o1", "sku-pott")]
     operator.run("orders edit o1 --swap 3:p,t")
     assert settle(operator) == [("o1", "sku-p%2Ct")]
@@ -125,7 +145,7 @@ def test_a_dismissal_ends_with_its_backorder(operator):
 def test_an_unknown_sku_that_replaced_a_download_is_listed_until_it_is_dismissed(operator):
     operator.place("o1", lines=(CUPS, OrderLine(number=2, sku="pdf", quantity=1, amount=3000, digital=True)))
     operator.place("o2", lines=(CUPS, TYPO))
-    operator.run("orders edit o1 --swap 2:book")
+    operator.run("orders edit o1 --swap 2:book --yes")
     assert sorted(settle(operator)) == [("o1", "download-book"), ("o2", "sku-p%2Ct")]
     assert operator.runtime.queries.attention.counts() == {"unknown_sku": 2}
     assert "book replaced a download" in operator.run("attention list --kind unknown_sku").stdout
@@ -137,7 +157,7 @@ def test_the_upgrade_ends_a_stored_dismissal_whose_problem_has_occurred_again(op
     operator.place(lines=(CUPS, OrderLine(number=2, sku="pdf", quantity=1, amount=3000, digital=True)))
     operator.run("orders hold o1")
     operator.run("attention dismiss o1 hold-1 --reason editing")
-    operator.run("orders edit o1 --swap 2:book")
+    operator.run("orders edit o1 --swap 2:book --yes")
     settle(operator)
     operator.run("attention dismiss o1 download-book --reason download")
     operator.run("orders edit o1 --swap 3:pdf")
