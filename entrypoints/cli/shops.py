@@ -162,8 +162,12 @@ def ignore_older(cli: Cli, shop: Shop, ids: OlderOrders = None, *, every: AllOld
 
 @command(app, "disconnect")
 def disconnect(cli: Cli, shop: Shop) -> None:
-    """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
+    """Forget the start date and progress of a shop that is no longer in the settings.
+
+    Its imported orders stay. Those with unshipped goods get the hold `disconnected-shop`.
+    """
     from orderwright.application.connectors.shops.connector import subscription_name
+    from orderwright.application.connectors.shops.orders import hold_unshipped_orders
     from orderwright.application.pipeline.breakers.model import State
     from orderwright.application.pipeline.feed.subscriptions import lease_name
     from orderwright.entrypoints.bootstrap import shops
@@ -173,7 +177,11 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     with cli.runtime() as runtime:
         name = subscription_name(shop)
         with shops.leases(runtime).hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
-            is_connected = runtime.shop_store().forget(shop)
+            store = runtime.shop_store()
+            if store.cursor(shop):  # before `forget`, so that an interrupted command can be repeated
+                for order_id in hold_unshipped_orders(shop, store, runtime.handler(), actor=cli.actor):
+                    cli.echo(f"held the order {order_id}, which has unshipped goods")
+            is_connected = store.forget(shop)
             runtime.open_feed().delete_subscription(name, lease.guard)  # an interrupted command may have left it
             if not is_connected:
                 raise Usage(f"no shop named {shop} is connected")

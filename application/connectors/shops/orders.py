@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import UTC, timedelta
 from functools import partial
 
-from orderwright.application.back_office.orders.commands import AddComment
+from orderwright.application.back_office.orders.commands import AddComment, HoldOrder
 from orderwright.application.connectors.imports.order_conversion import ImportOptions
 from orderwright.application.connectors.shops import (
     conversion,
@@ -390,6 +390,20 @@ class ShopOrders:
     def _recheck_delay(self, order: OrderSnapshot) -> timedelta:
         """Return when to look for a change that does not modify the order, such as a product's new SKU."""
         return min(max((self._handler.now() - order.updated_at) / 10, _MIN_RECHECK), DAILY / 24)
+
+
+def hold_unshipped_orders(shop: str, store: ShopStore, handler: CommandHandler, *, actor: str) -> list[str]:
+    """Hold the orders of a shop that is being disconnected, whose cancellations no longer arrive. Return their IDs."""
+    note = f"The shop {shop} was disconnected. Release the order if it is still open there."
+    held = []
+    for page in batches(store.unshipped_orders(), PAGE):
+        for view in read_views(handler.store, page):
+            read = view.process.shop.last_read
+            if read and read.shop == shop and can_still_ship(view):
+                hold = HoldOrder(decode_id(view.order_id), name="disconnected-shop", note=note)
+                if handler.execute(hold, actor=actor).applied:
+                    held.append(hold.order_id)
+    return held
 
 
 def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:

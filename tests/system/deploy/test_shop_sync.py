@@ -81,5 +81,7 @@ def test_a_webhook_with_a_large_order_makes_the_process_import_it(tmp_path, urls
         refused = program.call("subscriptions", "delete", subscription["name"], "--yes")
         assert (refused.code, "shops disconnect main" in refused.err) == (2, True)
         assert process.stop().code == 0
-        assert program.call("shops", "disconnect", "main", ORDERWRIGHT_SHOPS="{}").code == 0
+        without_shop = {name: value for name, value in keys.items() if "_SHOP_" not in name}
+        disconnected = program.call("shops", "disconnect", "main", ORDERWRIGHT_SHOPS="{}", **without_shop)
+        assert (disconnected.code, "held the order" in disconnected.err) == (0, True)
         assert program.call("subscriptions", "list", "--json").json() == []

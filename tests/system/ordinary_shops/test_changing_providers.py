@@ -821,7 +821,7 @@ def test_a_connected_shops_cancellation_stops_a_parcel_with_a_former_carriers_la
 
 
 @pytest.mark.parametrize("is_cancelled_first", [False, True])
-def test_the_order_of_a_removed_shop_stays_on_the_pick_list_unless_it_was_cancelled_first(team, is_cancelled_first):
+def test_the_open_order_of_a_disconnected_shop_is_held_until_staff_release_it(team, is_cancelled_first):
     with closing(FakeWooCommerce()) as store:
         store.add_product("CUP", price=1000, stock=10)
         team.deploy()
@@ -832,7 +832,12 @@ def test_the_order_of_a_removed_shop_stays_on_the_pick_list_unless_it_was_cancel
             team.run("shops sync main")
         team.deploy(shops="{}")
         team.run("shops disconnect main")
-        assert len(team.shop.rows("parcels list")) == (0 if is_cancelled_first else 1)
+        assert team.shop.rows("parcels list") == []
+        held = team.shop.rows("attention list --kind hold")
+        assert len(held) == (0 if is_cancelled_first else 1)
+        for item in held:
+            team.run(f"orders release '{item['order_id']}' --name disconnected-shop")
+        assert len(team.shop.rows("parcels list")) == len(held)
 
 
 def import_order(team, store, sku):
