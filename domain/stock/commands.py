@@ -14,6 +14,7 @@ from orderwright.domain.stock.events import (
     StockAdjusted,
     StockAllocated,
     StockBackordered,
+    StockCountRequested,
     StockEvent,
     StockExpected,
     StockReceived,
@@ -139,10 +140,14 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
 
     A count since the departure has already deducted the units, so they are added back first. For example, 2 of 100 cups
     leave, a count finds 98, and then the shipment is reported. The stock stays at 98.
+
+    A count relies on that correction if the shipment before it had a time. If this one has none, it left at some time
+    in the period `left_between`. A count in that period may have deducted it, so staff are asked to count again.
     """
 
     fulfillment_id: str
     left_at: datetime | None = None
+    left_between: tuple[datetime, datetime] | None = None
 
     def decide(self, stock: Stock) -> Sequence[StockEvent]:
         allocated = stock.allocations.get(self.fulfillment_id, 0)
@@ -159,6 +164,10 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
             # With the count's time, the correction is no movement after any count that can still be recorded.
             added = StockAdjusted(quantity=allocated, reason=SHIPPED_BEFORE_COUNT, by="warehouse", at=stock.counted_at)
             return [added, shipped]
+        if stock.has_departure_time and stock.counted_at and self.left_between and not self.left_at:
+            earliest, now = self.left_between
+            if stock.is_tracked and earliest <= stock.counted_at:
+                return [shipped, StockCountRequested(delivery="", at=now)]
         return [shipped]
 
 

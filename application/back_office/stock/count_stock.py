@@ -204,7 +204,8 @@ class CountHistory:
         The doubt remains if the count takes units from an order, because that order may cancel them before the report.
         """
         stock = self._context.stock[count.stream()]
-        is_correctable = count.is_dated() and count.packed_included and stock.has_departure_time
+        has_departure_times = stock.has_departure_time and all(event.at for event in self._shipments(count, at))
+        is_correctable = count.is_dated() and count.packed_included and has_departure_times
         is_corrected_by_reports = is_correctable and comparison.on_hand() >= stock.allocated
         sku = encode_id(count.sku)
         units = 0

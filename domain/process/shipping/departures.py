@@ -102,7 +102,11 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 
 def deduct_allocated(view: OrderView, number: int, context: Context, left_at: datetime | None = None) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
-    shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number), left_at=left_at)
+    placed = view.order.placed
+    period = (placed.placed_at, context.now) if placed else None
+    shipped = stocks.ConfirmShipped(
+        fulfillment_id=fulfillment_id(view.order_id, number), left_at=left_at, left_between=period
+    )
     return on_stocks(context, [(stream, shipped) for stream in sorted(view.parcel_stock(number))])
 
 

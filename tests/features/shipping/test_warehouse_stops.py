@@ -21,7 +21,7 @@ from orderwright.adapters import (
 )
 from orderwright.application.pipeline.commands.result import ConfirmationRequired
 from orderwright.application.pipeline.settings.loader import load
-from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock, HoldOrder, ReleaseOrder
+from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock, HoldOrder, ReleaseOrder, ShipParcel
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
@@ -293,6 +293,39 @@ def test_a_loss_needs_confirmation_until_the_service_has_given_a_departure_time(
     shop.report(boxes=boxes)
     with pytest.raises(ConfirmationRequired):
         shop.count(97, *shop.minutes_later(10))
+
+
+@pytest.mark.parametrize("boxes", ["listed", "omitted"])
+def test_a_box_without_a_time_asks_for_a_count_if_the_last_one_may_have_deducted_it(shop, cli, boxes):
+    shop.submit()
+    first = box("a", 1, *shop.minutes_later(10))
+    shop.report(boxes=(first,))
+    shop.count(97, *shop.minutes_later(10))  # the other two cups have left
+    if boxes == "listed":
+        shop.report("shipped", boxes=(first, box("b", 2, None)))
+    else:
+        shop.execute(ShipParcel("A", parcel=1, tracking="T-b"))
+    assert "count-MAIN+cup" in cli("attention list --json")
+    shop.count(97, *shop.minutes_later(10))
+    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((97, 0), False)
+
+
+def test_a_box_without_a_time_asks_for_no_count_if_the_last_one_preceded_the_order(shop, cli):
+    shop.pipeline.receive_stock("cup", 5, warehouse="MAIN")
+    shop.count(5)
+    shop.minutes_later(10)
+    shop.submit()
+    first = box("a", 1, *shop.minutes_later(10))
+    shop.report("shipped", boxes=(first, box("b", 2, None)))
+    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((102, 0), False)
+
+
+def test_a_loss_needs_confirmation_if_any_box_since_the_count_had_no_time(shop):
+    shop.submit()
+    counted_at, left_at = shop.minutes_later(10, 20)
+    shop.report(boxes=(box("a", 1, None), box("b", 1, left_at)))
+    with pytest.raises(ConfirmationRequired):
+        shop.count(99, counted_at)
 
 
 def test_a_count_that_the_first_box_explains_needs_no_confirmation_once_the_box_is_reported(shop):

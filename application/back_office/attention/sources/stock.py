@@ -70,17 +70,17 @@ class NeededTransfers(Source):
 
 
 class TransferCounts(Source):
-    """Stock levels that staff must count because of a transfer or a warehouse service's short pick."""
+    """Stock levels that staff must count because of a transfer or a warehouse service's report."""
 
     kinds = frozenset({Kind.STOCK_CHECK})
 
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
         for row in self.context.rows.transfer_counts().page(request):
             count = Action(ActionName.COUNT_STOCK, warehouse=row.warehouse, sku=row.sku)
-            cause = "a short pick"
+            doubt = "wrong after a short pick or a box without a departure time"
             advice = "Ask the warehouse how many units it has, including those in open picks, and record that count."
             if row.delivery:
-                cause = f"transfer {row.delivery}"
+                doubt = f"too high after transfer {row.delivery}"
                 advice = "Count the SKU there, because some units of the transfer may have been booked twice."
             yield AttentionItem(
                 kind=Kind.STOCK_CHECK,
@@ -88,7 +88,7 @@ class TransferCounts(Source):
                 problem=Text(
                     "The stock of ",
                     product(decode_id(row.sku)),
-                    f" at {row.warehouse} may be too high after {cause}",
+                    f" at {row.warehouse} may be {doubt}",
                 ),
                 action=advice,
                 actions=(count,),
