@@ -20,7 +20,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.returns.eligibility import units_of
-from orderwright.domain.process.shipping.boxes import ship_box
+from orderwright.domain.process.shipping.boxes import require_number_of_unexpected_box, ship_box
 from orderwright.domain.process.shipping.departures import record_shipped, require_parcel
 from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.process.shipping.short_picks import units_in
@@ -66,6 +66,7 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
         # After a restore, the service may have confirmed that the parcel itself has left, so its pick has no rest.
         service_keeps_rest = parcel.last_pick and number not in view.process.recovery.shipped
         if service_keeps_rest and remaining and remaining != parcel.units:
+            require_number_of_unexpected_box(view, number, tracking)
             box = ShippedBox(id="", units=units, tracking=tracking, carrier=carrier)
             return ship_box(view, number, parcel.last_pick, box, context, by=by)
         if remaining:
