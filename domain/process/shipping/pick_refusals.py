@@ -8,7 +8,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.order import Hold, HoldReason, PlaceHold
 from orderwright.domain.order.holds import generated_name
-from orderwright.domain.outside_text import is_address_code
+from orderwright.domain.outside_text import PLACEHOLDER, is_address_code
 from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.boxes import WAREHOUSE
@@ -71,6 +71,13 @@ def refused_parcels(view: OrderView, hold: Hold) -> dict[int, fulfillments.Fulfi
         for number, parcel in view.fulfillments.items()
         if parcel.pick_error and not parcel.stood_down and _hold_reason(parcel.pick_error) is hold.reason
     }
+
+
+def has_explained_hold(view: OrderView, number: int) -> bool:
+    """Return whether the order's notes have the warehouse's free text for its hold, which each further poll repeats."""
+    if view.fulfillments[number].pick_error != PLACEHOLDER:
+        return False
+    return view.order.is_ending() or any(number in refused_parcels(view, hold) for hold in view.order.holds.values())
 
 
 def _hold_reason(code: str) -> HoldReason:

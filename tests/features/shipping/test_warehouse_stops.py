@@ -25,7 +25,7 @@ from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
-from orderwright.events import PickRefused, StockAdjusted, StockShipped
+from orderwright.events import PickRefused, ServiceMessageReceived, StockAdjusted, StockShipped
 from tests.kit.web.browser import Browser
 
 ADDRESS = {"name": "Ada Winter", "street": "Torstr. 1", "postal_code": "10119", "city": "Berlin", "country": "DE"}
@@ -241,6 +241,20 @@ def test_a_warehouse_that_does_not_cancel_holds_the_order_until_it_continues(sho
     shop.report("shipped", tracking="T-1")
     assert (shop.order.captured, shop.stock(), len(shop.streets())) == (3000, (97, 0), 1)
     assert "has shipped it since" in shop.items()["hold-2"].problem
+
+
+def test_the_free_text_of_a_hold_that_is_not_cancelled_is_stored_once_per_hold(shop, cli):
+    shop.warehouse.can_cancel = False
+    shop.stop("on_hold", "Ada Winter has moved")
+    for _ in range(3):
+        shop.report("on_hold", reason="Ada Winter has moved")
+    assert len(shop.events(ServiceMessageReceived)) == 1
+    shop.execute(ReleaseOrder("A"))
+    shop.report("on_hold", reason="The invoice is unpaid")
+    assert "The invoice is unpaid" in cli("orders show A")
+    shop.execute(CancelOrder("A"))
+    shop.report("on_hold", reason="The invoice is unpaid")
+    assert len(shop.events(ServiceMessageReceived)) == 2
 
 
 @every_stop
