@@ -240,7 +240,7 @@ def test_a_warehouse_that_does_not_cancel_holds_the_order_until_it_continues(sho
     assert "Resolve the cause there" in shop.items()["hold-2"].action
     shop.report("shipped", tracking="T-1")
     assert (shop.order.captured, shop.stock(), len(shop.streets())) == (3000, (97, 0), 1)
-    assert "has shipped it since" in shop.items()["hold-2"].problem
+    assert "is now recorded as shipped" in shop.items()["hold-2"].problem
 
 
 def test_the_free_text_of_a_hold_that_is_not_cancelled_is_stored_once_per_hold(shop, cli):
