@@ -48,11 +48,14 @@ class Comparison(Struct, frozen=True, kw_only=True):
         """Return the quantity on hand once the difference is booked."""
         return self.recorded + self.difference + self.since.total()
 
-    def doubt(self, *, on_pick_list: int = 0, expected: Sequence[str] = (), shipped: int = 0) -> str:
+    def doubt(
+        self, *, on_pick_list: int = 0, expected: Sequence[str] = (), shipped: int = 0, receipts: Sequence[int] = ()
+    ) -> str:
         """Return why a person must confirm the count, or an empty string.
 
         `on_pick_list` units may have been off the shelf, the `expected` deliveries may have arrived, and `shipped` units
-        may have left after a count whose time is unknown.
+        may have left after a count whose time is unknown. `receipts` are the quantities that may have arrived after such
+        a count. It would lack a whole receipt, so a receipt does not explain a smaller loss.
         """
         counted = self.recorded + self.difference
         limit = LARGE_FIRST_STOCK
@@ -68,6 +71,9 @@ class Comparison(Struct, frozen=True, kw_only=True):
         if self.difference < 0 and on_pick_list:
             units = format_count(on_pick_list, "unit")
             causes.append(f"the {units} on the pick list (count those that were picked, and report those that left)")
+        missed = sum(units for units in receipts if units <= shipped - self.difference)
+        if self.difference < 0 and missed:
+            causes.append(f"the {format_count(missed, 'unit')} received in the last day (give the time of the count)")
         if self.difference > 0 and expected:
             causes.append(f"the expected delivery {', '.join(expected[:3])} (receive it first)")
         if self.difference > 0 and shipped:

@@ -41,7 +41,8 @@ class CountStock(StockQuantityCommand):
             recorded as packed. If false, the units of those parcels are added to the count. Units that staff picked
             without recording it are not added.
         confirm: Apply the count even if the change is unusually large, or if known movements could explain it: units on
-            the pick list, an expected delivery, a later booking or, without `at`, the last day's shipments.
+            the pick list, an expected delivery, a later booking or, without `at`, the last day's shipments and
+            receipts.
     """
 
     operation = "count"
@@ -138,9 +139,12 @@ class CountHistory:
             changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
             remarks.append(count_notice(count.sku, count.warehouse))
         shipped = 0
+        receipts = []
         if not count.is_dated():
             shipped = sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE))
             shipped -= abs(comparison.since["shipped"])  # these left during the review, and the comparison has them
+            events = [row.event for row in self._events(count, at - UNDATED_AGE)]
+            receipts = [each.quantity for each in events if isinstance(each, stocks.StockReceived) and each.at <= at]
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
@@ -148,6 +152,7 @@ class CountHistory:
                 on_pick_list=self._units_on_pick_list(count, at, comparison),
                 expected=sorted(stock.incoming),
                 shipped=shipped,
+                receipts=receipts,
             ),
             based_on={stream: context.stock.version(stream)},
             counted_parcels={

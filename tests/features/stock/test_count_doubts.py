@@ -91,6 +91,28 @@ def test_shipments_do_not_explain_a_gain_that_was_counted_after_them(store, is_d
     assert store.stock().on_hand == 8
 
 
+@pytest.mark.parametrize("has_shipped_since", [False, True])
+def test_a_loss_without_a_time_may_be_a_receipt_of_the_last_day(store, has_shipped_since):
+    store.advance(hours=25)
+    at = now(store)
+    store.do(c.ReceiveStock("north", "cup", 15, delivery="PO-7"))
+    if has_shipped_since:
+        store.ship()
+    assert "15 units received in the last day" in refusal(store, 10)
+    count(store, 10, at=at)
+    assert store.stock().on_hand == (22 if has_shipped_since else 25)
+
+
+@pytest.mark.parametrize(("hours", "quantity"), [(1, 21), (25, 7)])
+def test_a_receipt_does_not_explain_a_smaller_loss_or_one_on_a_later_day(store, hours, quantity):
+    store.ship()
+    store.advance(hours=25)
+    store.do(c.ReceiveStock("north", "cup", 15, delivery="PO-7"))
+    store.advance(hours=hours)
+    count(store, quantity)
+    assert store.stock().on_hand == quantity
+
+
 def test_a_gain_may_be_a_delivery_until_it_is_received_before_the_count(store):
     expect(store)
     at = now(store)
