@@ -180,7 +180,7 @@ def finish_the_work(new, shop, sales):
         assert "stock_check" in {item["kind"] for item in checks}  # the second box had the lamp's allocation
         for item in checks:
             new.run(f"attention dismiss REPRICED {item['item']} --reason counted")
-        new.run("stock count north LAMP 0")
+        new.run("stock count north LAMP 0 --yes")
         new.run("shops sync main")
         new.run("projections wait --timeout 60")
         failures = {finding["check"] for finding in new.query("doctor") if finding["state"] == "fail"}
