@@ -143,8 +143,7 @@ class CountHistory:
         if not count.is_dated():
             shipped = sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE))
             shipped -= abs(comparison.since["shipped"])  # these left during the review, and the comparison has them
-            events = [row.event for row in self._events(count, at - UNDATED_AGE)]
-            receipts = [each.quantity for each in events if isinstance(each, stocks.StockReceived) and each.at <= at]
+            receipts = self._uncounted_receipts(count, at)
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
@@ -179,6 +178,13 @@ class CountHistory:
 
     def _shipments(self, count: CountStock, since: datetime) -> list[stocks.StockShipped]:
         return [row.event for row in self._events(count, since) if isinstance(row.event, stocks.StockShipped)]
+
+    def _uncounted_receipts(self, count: CountStock, at: datetime) -> list[int]:
+        """Return the quantities that were received in the day before `at`, and after the SKU's latest count."""
+        earliest = at - UNDATED_AGE
+        since = max(earliest, self._context.stock[count.stream()].counted_at or earliest)
+        events = [row.event for row in self._events(count, earliest)]
+        return [each.quantity for each in events if isinstance(each, stocks.StockReceived) and since < each.at <= at]
 
     def _parcel_ids(self, count: CountStock) -> set[str]:
         """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""

@@ -146,3 +146,11 @@ def test_a_movement_in_the_other_direction_explains_nothing(store):
 def test_a_confirmed_count_is_applied_without_a_warning(store):
     expect(store)
     assert count(store, 30, confirm=True).notice == "the stock on hand changes from 10 to 30"
+
+
+def test_a_receipt_that_a_count_has_covered_explains_no_later_loss(store):
+    store.ship()
+    store.do(c.ReceiveStock("north", "cup", 15, delivery="PO-7"))
+    count(store, 22)
+    count(store, 7)
+    assert store.stock().on_hand == 7

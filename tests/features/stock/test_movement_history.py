@@ -70,7 +70,7 @@ def test_the_changes_of_generated_histories_add_up_to_each_level_and_to_the_stoc
 
 
 def test_a_parcel_that_left_before_a_count_is_one_entry_without_a_change(shop):
-    shop.handler.execute(c.CountStock("north", "cup", 29), actor="ada")
+    shop.handler.execute(c.CountStock("north", "cup", 29, confirm=True), actor="ada")
     stream = stock_stream("north", "cup")
     left_at = shop.store.now() - timedelta(hours=2)
     allocated = stocks.StockAllocated(fulfillment_id="o%2F1+2", order_id="o%2F1", quantity=2)

@@ -84,7 +84,7 @@ def execute(shop, command):
         (
             "transfer received and returned",
             ("transfer surplus", "stock-north+cup t1", "10 more booked than sent"),
-            c.CountStock("north", "cup", 20),
+            c.CountStock("north", "cup", 20, confirm=True),
         ),
         (
             "transfer received at a third warehouse",
