@@ -23,12 +23,12 @@ from orderwright.application.pipeline.ports.shipping_labels import LabelWithFile
 from orderwright.application.pipeline.ports.store import AppendRequest, JobDisposition, LeaseOwner, Meta
 from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain.errors import Poison, StepMissing
-from orderwright.domain.outside import Answer, CallCustomStep, PickStatus, Request
+from orderwright.domain.outside import Answer, CallCustomStep, Request
 from orderwright.domain.process import ServiceMessageReceived, steps
 from orderwright.domain.process.core.job_meanings import CheckLabelAfterHold, RecheckLabel, decode
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.orders.notifications import needs_promise_date
-from orderwright.domain.process.shipping.pick_refusals import has_explained_hold
+from orderwright.domain.process.shipping.pick_refusals import repeats_message
 from orderwright.domain.process.steps import Context, StepResult
 from orderwright.domain.process.steps.provider_guard import explain_rejected_token
 
@@ -190,8 +190,7 @@ class _OrderRunner:
         if self._context.providers:
             response = explain_rejected_token(self._changes.view, job.key, response, self._context)
         if not isinstance(response, Exception):
-            reports_hold = job.message and isinstance(response, PickStatus) and response.status == "on_hold"
-            if not (reports_hold and has_explained_hold(self._changes.view, job.key.part)):
+            if job.message and not repeats_message(self._changes.view, job.key.part, response):
                 self._record_message(job)
             return self._run_step(job, lambda: steps.conclude(self._changes.view, job, response, self._context))
         order = self._changes.order()

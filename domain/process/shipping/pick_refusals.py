@@ -73,9 +73,10 @@ def refused_parcels(view: OrderView, hold: Hold) -> dict[int, fulfillments.Fulfi
     }
 
 
-def has_explained_hold(view: OrderView, number: int) -> bool:
+def repeats_message(view: OrderView, number: int, response: outside.Answer) -> bool:
     """Return whether the order's notes have the warehouse's free text for its hold, which each further poll repeats."""
-    if view.fulfillments[number].pick_error != PLACEHOLDER:
+    reports_hold = isinstance(response, outside.PickStatus) and response.status == "on_hold"
+    if not reports_hold or view.fulfillments[number].pick_error != PLACEHOLDER:
         return False
     return view.order.is_ending() or any(number in refused_parcels(view, hold) for hold in view.order.holds.values())
 
