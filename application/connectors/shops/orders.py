@@ -39,7 +39,7 @@ from orderwright.application.pipeline.ports.shop_store import ShopCursor, ShopOr
 from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from orderwright.application.pipeline.submission import OrderSubmission, Refusal
 from orderwright.application.support.concurrency.batches import batches
-from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.errors import CommandRefused, Misconfigured, Poison
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced
@@ -394,13 +394,14 @@ class ShopOrders:
 
 def hold_unshipped_orders(shop: str, store: ShopStore, handler: CommandHandler, *, actor: str) -> list[str]:
     """Hold the orders of a shop that is being disconnected, whose cancellations no longer arrive. Return their IDs."""
-    note = f"The shop {shop} was disconnected. Release the order if it is still open there."
+    note = "The shop was disconnected. Release the order if it is still open there."
     held = []
-    for page in batches(store.unshipped_orders(), PAGE):
-        for view in read_views(handler.store, page):
+    for order_id in store.unshipped_orders():
+        with suppress(Poison):  # an order with an undecodable event cannot ship, and must not block the others
+            [view] = read_views(handler.store, [order_id])
             read = view.process.shop.last_read
             if read and read.shop == shop and can_still_ship(view):
-                hold = HoldOrder(decode_id(view.order_id), name="disconnected-shop", note=note)
+                hold = HoldOrder(decode_id(order_id), name="disconnected-shop", note=note)
                 if handler.execute(hold, actor=actor).applied:
                     held.append(hold.order_id)
     return held

@@ -8,16 +8,19 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from typer.testing import CliRunner
 
 from orderwright.adapters import Provider
 from orderwright.application.pipeline.order_views import read_views
 from orderwright.commands import EditOrder, NewLine
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import AuthorizePayment
+from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.simulator.settings import Behavior
 from tests.kit.docs.page import Page
 from tests.kit.orders import order_document
+from tests.kit.postgres.backups import execute
 from tests.kit.program import erasure_log_in
 from tests.kit.servers import examplepay
 from tests.kit.servers.easypost import FakeEasyPost
@@ -838,6 +841,24 @@ def test_the_open_order_of_a_disconnected_shop_is_held_until_staff_release_it(te
         for item in held:
             team.run(f"orders release '{item['order_id']}' --name disconnected-shop")
         assert len(team.shop.rows("parcels list")) == len(held)
+
+
+def test_an_unreadable_order_does_not_keep_a_shop_from_being_disconnected(team):
+    with closing(FakeWooCommerce()) as store:
+        store.add_product("CUP", price=1000, stock=10)
+        team.deploy()
+        team.order("A-1", "CUP")
+        import_order(team, store, "CUP")
+        team.deploy(shops="{}")
+        execute(
+            team.shop.database_url,
+            """INSERT INTO events (stream, version, type, schema, data, meta)
+            SELECT stream, max(version) + 1, 'New', 1, '{}', '{}' FROM events WHERE stream = 'order-A-1' GROUP BY 1""",
+        )
+        assert CliRunner().invoke(app, ["shops", "disconnect", "main"]).exit_code == 0
+        assert execute(team.shop.database_url, "SELECT data ->> 'name' FROM events WHERE type = 'HoldPlaced'") == [
+            ("disconnected-shop",)
+        ]
 
 
 def import_order(team, store, sku):
