@@ -63,6 +63,7 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         (",note\nN,B,2,500\nN,A,1", "line 2: the comma in 2,500 could be a thousands separator"),
         (",note\nN,B,2,000", "line 2: the comma in 2,000 could be a thousands separator"),
         (",note\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
+        (",reason\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Comments\nN,A,1,\nN,B,1,200", "line 3: the comma in 1,200 could be a thousands separator"),
         (",\nN,B,2,500", "line 2: the comma in 2,500 could be a thousands separator"),
         (',note\nN,A,1,\nN,B,2,"Tent\nN,C,3,Peg', "line 3: a quote"),
