@@ -147,7 +147,7 @@ def report_stock(sku: str, body: str) -> tuple[int, object]:
     """Send `CountStock(warehouse=..., sku=..., quantity=..., at=..., packed_included=True)` through the HTTP API.
 
     A box that left before `at` is not deducted again, even if Orderwright learns of it only after the count. Orderwright
-    needs `confirm` for an unusually large change, and for a loss that open picks could explain before a SKU's first box.
+    needs `confirm` for an unusually large change, and for a loss that open picks could explain if boxes lack a time.
     """
     count = json.loads(body) | {"at": now(), "packed_included": True}
     return post(f"{API_URL}/stock/{quote(sku, safe='')}/count", count, token=API_TOKEN)
