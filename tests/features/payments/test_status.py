@@ -10,6 +10,7 @@ from orderwright.application.pipeline.projections.envelope import from_recorded
 from orderwright.application.pipeline.projections.order_summary import fold_order, project
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import NotifyCustomer
+from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.process import Policy
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.core.order_view import OrderView, extend
@@ -91,6 +92,17 @@ def test_a_repayment_does_not_advance_the_stage_of_a_preorder(shop):
     shop.do(c.SettleMoneyOwed("o1", item="outside-3000", note="refunded in PayPal"))
     assert order(shop).payment_status == "partially_refunded"
     assert order(shop).status == "authorized"
+
+
+def test_an_open_order_is_not_voided_by_a_refund_that_the_provider_reports_before_its_capture():
+    history = (
+        "manual multicapture saved unpaid too_little oldest clerk: submit; decide lost; new_payment manual; "
+        "new_payment stored; webhook; capture 2500 false; stripe_refund; decide lost; appeal; clerk 0; webhook; webhook"
+    )
+    events = events_of(run(history).store)
+    refund = next(index for index, recorded in enumerate(events) if isinstance(recorded.event, RefundedExternally))
+    row = fold_order(events[: refund + 1])
+    assert (row.paid, row.returned, row.payment) == (0, 2500, "none")
 
 
 def is_consistent(status, money):
