@@ -58,7 +58,9 @@ def outage(shop, every_s):
     orders = shop.submit(["good"] * (300 if every_s < 1 else 3) + ["bad"] * shop.rng.choice([0, 12]), every_s=every_s)
     shop.run(shop.rng.uniform(120, 400))
     assert shop.state() in {"open", "half_open"}
-    before_opening, new_orders, probes = 2 * (20 + CALL_THREADS), 100, 3 * (shop.openings() - openings)
+    before_opening = 2 * (50 + CALL_THREADS)  # half of a worker's window, which can be full of recent successes
+    new_orders = 100
+    probes = 3 * (shop.openings() - openings)
     assert shop.world.calls_by_order.total() - calls <= before_opening + new_orders + probes
     shop.world.failure_rate = 0.0
     shop.longest_wait(orders)
