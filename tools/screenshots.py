@@ -137,7 +137,7 @@ def capture_order_pages(user: DashboardDriver) -> None:
     user.wait_for_text("Timeline")
     capture(user, "order", height=1144)
     user.click_link("Returns")
-    user.wait_for_text("Refund of")
+    user.wait_for_text(" refunded")
     capture(user, "returns", height=510)
 
 
