@@ -39,7 +39,10 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
             )
 
         def await_response(url, text):
-            await_that(lambda: text in shell(f"curl -sL {url} || true"), url, within_s=60, interval_s=0.5)
+            def logs():
+                return f"{url}\n{shell('tail -n 5 /run/log-orderwright*')}"
+
+            await_that(lambda: text in shell(f"curl -sL {url} || true"), logs, within_s=60, interval_s=0.5)
 
         version = install_separate_processes(sandbox)
         submit(sandbox, range(1))
