@@ -23,6 +23,11 @@ UPGRADE = Page("docs/operations/upgrade.md")
 ROLES = Page("docs/operations/database-roles.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 SETTINGS = "/etc/orderwright/orderwright.toml"
+MAIL_SETTINGS = """
+mail_service = "smtp://127.0.0.1:25"
+mail_from = "a@shop.example"
+ship_from.MAIN = {name = "Example Shop", street = "Teeweg 1", postal_code = "10115", city = "Berlin", country = "DE"}
+"""
 
 
 @pytest.mark.night
@@ -85,9 +90,7 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         assert ".backup" in shell(f"sudo pg_backupcluster {version} main list")
 
         alerts = MONITORING.blocks("toml")[0]
-        shell(
-            f"cat >>{SETTINGS}", stdin=f'{alerts}mail_service = "smtp://127.0.0.1:25"\nmail_from = "a@shop.example"\n'
-        )
+        shell(f"cat >>{SETTINGS}", stdin=alerts + MAIL_SETTINGS)
         shell(PROCESSES.console_commands()[0])
         await_that(lambda: shell("ls /run/orderwright/watch"), lambda: shell("cat /run/log-*watch*"), within_s=60)
 
