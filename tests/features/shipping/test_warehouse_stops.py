@@ -73,8 +73,11 @@ class Shop:
     def submit(self, *answers, stock=100):
         self.warehouse.answers += answers
         self.pipeline.receive_stock("cup", stock, warehouse="MAIN")
+        self.place("A")
+
+    def place(self, order_id):
         lines = [{"sku": "cup", "quantity": 3, "amount": 3000}]
-        order = {"order_id": "A", "currency": "EUR", "lines": lines, "total": 3000, "email": "ada@example.com"}
+        order = {"order_id": order_id, "currency": "EUR", "lines": lines, "total": 3000, "email": "ada@example.com"}
         self.client.submit(order | {"shipping": 0, "ship_to": ADDRESS, "payment": {"token": "tok_ok"}})
         self.execute()
 
@@ -322,6 +325,15 @@ def test_a_box_without_a_time_asks_for_a_count_if_the_last_one_may_have_deducted
     assert "count-MAIN+cup" in cli("attention list --json")
     shop.count(97, *shop.minutes_later(10))
     assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((97, 0), False)
+
+
+def test_a_later_order_without_a_time_asks_for_a_count_while_an_earlier_pick_is_open(shop, cli):
+    shop.submit()
+    shop.report(boxes=(box("a", 1, *shop.minutes_later(10)),))
+    shop.count(97, *shop.minutes_later(10))  # the other two cups have left
+    shop.place("B")
+    shop.execute(ShipParcel("B", tracking="T-later"), ShipParcel("A", parcel=1, tracking="T-b"))
+    assert "count-MAIN+cup" in cli("attention list --json")
 
 
 def test_a_box_without_a_time_asks_for_no_count_if_the_last_one_preceded_the_order(shop, cli):
