@@ -64,6 +64,9 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         (",note\nN,B,2,000", "line 2: the comma in 2,000 could be a thousands separator"),
         (",note\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",reason\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
+        (",Internal note\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
+        (",Adjustment reason\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
+        (",Grund\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Comments\nN,A,1,\nN,B,1,200", "line 3: the comma in 1,200 could be a thousands separator"),
         (",\nN,B,2,500", "line 2: the comma in 2,500 could be a thousands separator"),
         (',note\nN,A,1,\nN,B,2,"Tent\nN,C,3,Peg', "line 3: a quote"),
@@ -90,6 +93,7 @@ def test_ambiguous_file_is_rejected_before_its_first_row(save, text, error):
     [
         "\nN,A,1,\nN,B,2,",
         ",bin\nN,A,1,200\nN,B,2,300",
+        ",Delivery note\nN,A,1,200\nN,B,2,200",
         ",location\nN,A,1,shelf\nN,B,2\n",
         f"\nN,A,1\n\ufeff{HEADER}\nN,B\u200b,2",
         '\nN,="A",1\nN,B,2\n,,3\nPrinted on 3 May',
