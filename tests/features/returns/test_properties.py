@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from orderwright.application.pipeline.commands import handler
 from orderwright.domain.payment import Payment
-from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.accounts.refund_outcome import refund_outcome
 from orderwright.domain.process.core.order_view import with_originals
@@ -42,6 +41,10 @@ def free_of_fees(original):
     return approve
 
 
+def at_own_price(original):
+    return lambda view, _paid, *rest: original(view, view, *rest)
+
+
 def without_links(original):
     return lambda target, requests: original(
         target, [requests[0], *(replace(r, events=r.events[:1]) for r in requests[1:])]
@@ -56,7 +59,7 @@ BUGS = {
     "units are settled before they arrive": (1, "compensated", Return, "to_settle", all_requested),
     "replaced units stay refundable": (3, "compensated", Returns, "replaced", constant(Counter())),
     "refunded units are replaced": (5, "compensated", settlement, "_require_uncompensated", constant(None)),
-    "a replacement refunds itself": (28, "amount", OrderView, "paid_order_id", lambda _: lambda view: view.order_id),
+    "a replacement refunds its own price": (28, "amount", settlement, "_credit", at_own_price),
     "the fee is not withheld": (3, "amount", refunds, "approve_amount", free_of_fees),
     "refunds exceed captures": (0, "K40", Payment, "refundable", constant(5000)),
     "the stock is not updated": (0, "restocked", restocking, "on_stocks", constant(())),
