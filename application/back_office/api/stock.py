@@ -25,9 +25,8 @@ from orderwright.domain.bundles import stock_recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
 
 _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
-_HistoryCursor = Annotated[  # it has an entry for each warehouse, so it can be longer than other cursors
-    str, msgspec.Meta(max_length=20_000, description="The `next_cursor` of the previous page.")
-]
+# It has an entry per warehouse, so it can be longer than other cursors. The server accepts 16 kB of URL and headers.
+_HistoryCursor = Annotated[str, msgspec.Meta(max_length=12_000, description="The `next_cursor` of the previous page.")]
 
 
 def get_stock(context: Context, *, sku: Id) -> Stock:
