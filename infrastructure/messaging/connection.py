@@ -146,7 +146,8 @@ class BrokerConnection(ABC):
                 return
         queues = ", ".join(sorted({message.queue for message in remaining}))
         raise BrokerUnavailable(
-            f"the broker rejected {len(remaining)} of {len(messages)} messages (is {queues} full or deleted?)"
+            f"the broker rejected {len(remaining)} of {len(messages)} messages "
+            f"(is {queues} full or deleted, or is the broker's cluster partitioned?)"
         )
 
     def send_replies(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:

@@ -12,7 +12,7 @@ from tests.faults.chaos.groups import NO_FAULTS, SHORT_TIMEOUTS
 from tests.faults.drill import probes
 from tests.faults.drill.postgres import create_database
 from tests.faults.drill.progress_monitor import Probe, ProgressMonitor
-from tests.faults.drill.targets import Node, Process, Target
+from tests.faults.drill.targets import Kind, Node, Process, Target
 from tests.kit.deployment.deployment import Deployment, DeploymentConfig
 from tests.kit.deployment.processes import Role
 from tests.kit.faults.proxy import Proxy
@@ -73,7 +73,7 @@ class ClusterEnvironment:
     postgres: PatroniCluster
 
     def nodes(self) -> list[Target]:
-        return [_rabbit_node(self.rabbit, number) for number in range(3)] if self.rabbit else []
+        return [_RabbitNode(self.rabbit, number) for number in range(3)] if self.rabbit else []
 
     def members(self) -> list[Target]:
         return [self._etcd_member(member) for member in self.etcd.members]
@@ -103,16 +103,31 @@ class ClusterEnvironment:
         )
 
 
-def _rabbit_node(cluster: RabbitCluster, number: int) -> Target:
-    member = cluster.members[number]
-    return Node(
-        f"node {number + 1}",
-        "RabbitMQ",
-        member,
-        restart=cluster.start,
-        cluster_role=lambda: f"leader of {QUEUE}" if cluster.leader_of(QUEUE) is member else "",
-        is_healthy=lambda: cluster.is_formed,
-    )
+class _RabbitNode(Node):
+    """A RabbitMQ node, which is restarted after a freeze, as the manual says.
+
+    Otherwise, it keeps its own copy of the queues' metadata. When a queue's leader is lost later, only one copy records
+    the new leader, and the nodes with the other copy reject that queue's messages.
+    """
+
+    def __init__(self, cluster: RabbitCluster, number: int) -> None:
+        self._cluster = cluster
+        self._node = cluster.members[number]
+        super().__init__(
+            f"node {number + 1}",
+            "RabbitMQ",
+            self._node,
+            restart=cluster.start,
+            cluster_role=lambda: f"leader of {QUEUE}" if cluster.leader_of(QUEUE) is self._node else "",
+            is_healthy=lambda: cluster.is_formed,
+        )
+
+    def heal(self, kind: Kind) -> None:
+        super().heal(kind)
+        if kind == "freeze":
+            self._cluster.wait_until_formed()
+            self._node.shut_down()
+            self._cluster.start()
 
 
 def _agrees_on_leader(cluster: EtcdCluster) -> bool:
