@@ -179,8 +179,8 @@ def disconnect(cli: Cli, shop: Shop) -> None:
         with shops.leases(runtime).hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
             store = runtime.shop_store()
             if store.cursor(shop):  # before `forget`, so that an interrupted command can be repeated
-                for order_id in hold_unshipped_orders(shop, store, runtime.handler(), actor=cli.actor):
-                    cli.echo(f"held the order {order_id}, which has unshipped goods")
+                for line in hold_unshipped_orders(shop, store, runtime.handler(), actor=cli.actor):
+                    cli.echo(line)
             is_connected = store.forget(shop)
             runtime.open_feed().delete_subscription(name, lease.guard)  # an interrupted command may have left it
             if not is_connected:

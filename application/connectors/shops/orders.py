@@ -392,19 +392,23 @@ class ShopOrders:
         return min(max((self._handler.now() - order.updated_at) / 10, _MIN_RECHECK), DAILY / 24)
 
 
-def hold_unshipped_orders(shop: str, store: ShopStore, handler: CommandHandler, *, actor: str) -> list[str]:
-    """Hold the orders of a shop that is being disconnected, whose cancellations no longer arrive. Return their IDs."""
+def hold_unshipped_orders(shop: str, store: ShopStore, handler: CommandHandler, *, actor: str) -> Iterator[str]:
+    """Hold the orders of a shop that is being disconnected, whose cancellations no longer arrive.
+
+    Yields:
+        A sentence for each order that was held, or that could not be checked.
+    """
     note = "The shop was disconnected. Release the order if it is still open there."
-    held = []
     for order_id in store.unshipped_orders():
-        with suppress(Poison):  # an order with an undecodable event cannot ship, and must not block the others
+        try:
             [view] = read_views(handler.store, [order_id])
             read = view.process.shop.last_read
             if read and read.shop == shop and can_still_ship(view):
                 hold = HoldOrder(decode_id(order_id), name="disconnected-shop", note=note)
                 if handler.execute(hold, actor=actor).applied:
-                    held.append(hold.order_id)
-    return held
+                    yield f"held the order {hold.order_id}, which has unshipped goods"
+        except Poison as error:  # such as an undecodable event, which must not block the other orders
+            yield f"could not check the order {decode_id(order_id)}; hold it if it is from this shop: {error}"
 
 
 def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:

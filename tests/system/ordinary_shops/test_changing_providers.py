@@ -855,7 +855,8 @@ def test_an_unreadable_order_does_not_keep_a_shop_from_being_disconnected(team):
             """INSERT INTO events (stream, version, type, schema, data, meta)
             SELECT stream, max(version) + 1, 'New', 1, '{}', '{}' FROM events WHERE stream = 'order-A-1' GROUP BY 1""",
         )
-        assert CliRunner().invoke(app, ["shops", "disconnect", "main"]).exit_code == 0
+        result = CliRunner().invoke(app, ["shops", "disconnect", "main"])
+        assert (result.exit_code, "could not check the order A-1" in result.stderr) == (0, True)
         assert execute(team.shop.database_url, "SELECT data ->> 'name' FROM events WHERE type = 'HoldPlaced'") == [
             ("disconnected-shop",)
         ]
