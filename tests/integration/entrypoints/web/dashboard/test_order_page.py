@@ -283,6 +283,13 @@ def test_an_order_paid_elsewhere_shows_its_payment_and_its_repayment(staff, monk
     assert re.search(r"BALANCE\s.*\sEUR 24.99 +EUR 24.99 +EUR 10.00 +EUR 0.00 +EUR 0.00", shown, re.DOTALL)
 
 
+@pytest.mark.parametrize("form", ["settle", "keep-rest"])
+def test_the_forms_for_money_owed_refuse_a_hold(staff, form):
+    staff.order("o1", CUP)
+    staff.do(c.HoldOrder("o1", note="check"))
+    assert "is not money owed" in text(staff.browser.get(f"/{form}/o1?item=hold-1").text)
+
+
 def test_staff_record_a_partial_repayment_and_keep_the_rest_in_the_dashboard_and_the_cli(staff, monkeypatch):
     staff.order("o1", CUP, settled=[{"by": "PayPal", "amount": 2499}])
     staff.do(c.CancelOrder("o1"))
