@@ -29,7 +29,9 @@ _DELIMITERS = ",;\t|"
 _NUMBER = re.compile(rf"[+-]?[0-9][0-9.,]*({re.escape(FORMATTED)}|{re.escape(UNCALCULATED)})?")
 _SPLIT_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}(\.[0-9]+)?")
 # Headers of free text, such as `Internal note`. A column `Delivery note` has numbers.
-_NOTE = re.compile(r"(((?<!delivery)note|comment|remark|memo|reason)s?|notiz(en)?|kommentare?|bemerkung(en)?|grund)$")
+_NOTE = re.compile(
+    r"((?<!delivery)note|notes|(comment|remark|memo|reason)s?|notiz(en)?|kommentare?|bemerkung(en)?|grund)$"
+)
 _THREE_ZEROS = re.compile(r"[+\u2212-]?([0-9]+)([.,])000")
 _UNCLOSED_QUOTE = 'a quote (") is not closed at the end of its cell; close it, or write "" for a literal quote'
 _CUT_OFF = "the file appears to be cut off inside this row"

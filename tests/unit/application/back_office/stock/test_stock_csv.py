@@ -65,6 +65,7 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         (",note\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",reason\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Internal note\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
+        (",Delivery notes\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Adjustment reason\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Grund\nN,B,1,200", "line 2: the comma in 1,200 could be a thousands separator"),
         (",Comments\nN,A,1,\nN,B,1,200", "line 3: the comma in 1,200 could be a thousands separator"),
