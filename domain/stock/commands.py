@@ -141,9 +141,8 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
     A count since the departure has already deducted the units, so they are added back first. For example, 2 of 100 cups
     leave, a count finds 98, and then the shipment is reported. The stock stays at 98.
 
-    A count relies on that correction if the shipment before it had a time. If this one has none, it left at some time
-    in the period `left_between`. A count in that period may have deducted it, so staff are asked to count again. They
-    are also asked if other parcels are open, because only the first shipment without a time can ask.
+    Counts may rely on that correction once a shipment has had a time. If this one has none, it left at some time in
+    the period `left_between`. A count in that period may have deducted it, so staff are asked to count again.
     """
 
     fulfillment_id: str
@@ -167,8 +166,7 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
             return [added, shipped]
         if stock.has_departure_time and stock.counted_at and self.left_between and not self.left_at:
             earliest, now = self.left_between
-            has_other_parcels = len(stock.allocations) > 1
-            if stock.is_tracked and (earliest <= stock.counted_at or has_other_parcels):
+            if stock.is_tracked and earliest <= stock.counted_at:
                 return [shipped, StockCountRequested(delivery="", at=now)]
         return [shipped]
 

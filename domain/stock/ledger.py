@@ -126,7 +126,7 @@ class Ledger:
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
-                self._has_departure_time = event.at is not None
+                self._has_departure_time |= event.at is not None
             case _:
                 self._apply_booking(event)
         self.version += 1

@@ -50,7 +50,7 @@ class Stock(Struct, frozen=True, kw_only=True):
     counted_at: datetime | None = None
     """The time of the latest stock count."""
     has_departure_time: bool = False
-    """Whether the latest shipment was reported with the time at which it left."""
+    """Whether any shipment was reported with the time at which it left."""
     claims: Mapping[str, Claim] = field(default_factory=dict)
     """The terms of the backorders, by order ID."""
     is_tracked: bool = True

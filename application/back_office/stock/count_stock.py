@@ -90,16 +90,14 @@ class CountHistory:
     """What happened to the counted SKUs since they were counted, and to the parcels that contained them."""
 
     def __init__(self, counts: Sequence[CountStock], context: StockContext) -> None:
-        """Read the stock events since each count, and the parcels whose units a count may have missed."""
+        """Read the stock events since a day before each count, and the parcels whose units it may have missed."""
         self._context = context
         self._bundles = context.new_bundles(counts)
         self._parents = context.parents(counts)
         store = context.store
         oldest = context.now - MAX_AGE
         current = [count for count in counts if context.stock.version(count.stream()) and self._at(count) >= oldest]
-        times = {
-            count.stream(): self._at(count) if count.is_dated() else self._at(count) - UNDATED_AGE for count in current
-        }
+        times = {count.stream(): self._at(count) - UNDATED_AGE for count in current}
         self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
         # Units that a parcel released in the month before a count may still be in its box.
         released_since = {count.stream(): self._at(count) - MAX_AGE for count in current if not count.packed_included}
@@ -211,11 +209,12 @@ class CountHistory:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
         A count that includes the packed parcels still misses one that has left without a report. That causes no doubt
-        once a warehouse service has given a departure time for the SKU, because its report then corrects a dated count.
+        while a warehouse service gives departure times for the SKU, because its report then corrects a dated count.
         The doubt remains if the count takes units from an order, because that order may cancel them before the report.
         """
         stock = self._context.stock[count.stream()]
-        has_departure_times = stock.has_departure_time and all(event.at for event in self._shipments(count, at))
+        shipments = self._shipments(count, at - UNDATED_AGE)
+        has_departure_times = stock.has_departure_time and all(event.at for event in shipments)
         is_correctable = count.is_dated() and count.packed_included and has_departure_times
         is_corrected_by_reports = is_correctable and comparison.on_hand() >= stock.allocated
         sku = encode_id(count.sku)

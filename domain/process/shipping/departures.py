@@ -71,7 +71,9 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
         changes = on_fulfillment(view, number, fulfillments.Record(event=renumbering))
         view = after(view, changes)
         units = renumbering.apply_to(tuple(units))
-        return changes + record_shipped(view, number, context, by=by, tracking=tracking, carrier=carrier, units=units)
+        return changes + record_shipped(
+            view, number, context, by=by, tracking=tracking, carrier=carrier, units=units, left_at=left_at
+        )
 
     if not parcel.needs_label() and tracking == pickup_reference(view, number):
         tracking = ""  # the warehouse service repeated the value from the request
@@ -103,7 +105,9 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 def deduct_allocated(view: OrderView, number: int, context: Context, left_at: datetime | None = None) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
     placed = view.order.placed
-    period = (placed.placed_at, context.now) if placed else None
+    # A count relies on departure times only for a warehouse service's parcels, so staff's parcels request no new one.
+    is_picked_by_service = any(parcel.last_pick for parcel in view.fulfillments.values())
+    period = (placed.placed_at, context.now) if placed and is_picked_by_service else None
     shipped = stocks.ConfirmShipped(
         fulfillment_id=fulfillment_id(view.order_id, number), left_at=left_at, left_between=period
     )

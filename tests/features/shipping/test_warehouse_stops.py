@@ -327,12 +327,18 @@ def test_a_box_without_a_time_asks_for_a_count_if_the_last_one_may_have_deducted
     assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((97, 0), False)
 
 
-def test_a_later_order_without_a_time_asks_for_a_count_while_an_earlier_pick_is_open(shop, cli):
+@pytest.mark.parametrize("is_counted_again", [False, True])
+def test_a_box_without_a_time_asks_for_a_count_after_a_later_order_shipped_without_one(shop, cli, is_counted_again):
     shop.submit()
     shop.report(boxes=(box("a", 1, *shop.minutes_later(10)),))
     shop.count(97, *shop.minutes_later(10))  # the other two cups have left
+    shop.minutes_later(10)
     shop.place("B")
-    shop.execute(ShipParcel("B", tracking="T-later"), ShipParcel("A", parcel=1, tracking="T-b"))
+    shop.execute(ShipParcel("B", tracking="T-later"))
+    assert "count-MAIN+cup" not in cli("attention list --json")
+    if is_counted_again:
+        shop.count(94, *shop.minutes_later(10))
+    shop.execute(ShipParcel("A", parcel=1, tracking="T-b"))
     assert "count-MAIN+cup" in cli("attention list --json")
 
 
@@ -352,6 +358,13 @@ def test_a_loss_needs_confirmation_if_any_box_since_the_count_had_no_time(shop):
     shop.report(boxes=(box("a", 1, None), box("b", 1, left_at)))
     with pytest.raises(ConfirmationRequired):
         shop.count(99, counted_at)
+
+
+def test_a_loss_needs_confirmation_if_the_service_has_stopped_giving_times(shop):
+    shop.submit()
+    shop.report(boxes=(box("a", 1, *shop.minutes_later(10)), box("b", 1, None)))
+    with pytest.raises(ConfirmationRequired):
+        shop.count(97, *shop.minutes_later(60))
 
 
 def test_a_count_that_the_first_box_explains_needs_no_confirmation_once_the_box_is_reported(shop):
