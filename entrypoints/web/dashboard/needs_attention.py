@@ -60,7 +60,7 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the form that dismisses or settles an item."""
     if (item := _item(context, order_id)) is None:
         raise CommandRefused(_why_item_is_gone(context, order_id))
-    if name != "dismiss" and item.debt is None:
+    if name in {"settle", "keep_rest"} and item.debt is None:
         raise CommandRefused(f"the selected problem with order {order_id} is not money owed")
     names = product_names(context, [item.problem, item.action], order_id)
     view = context.order_view(order_id)

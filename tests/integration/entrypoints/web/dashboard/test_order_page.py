@@ -290,6 +290,14 @@ def test_the_forms_for_money_owed_refuse_a_hold(staff, form):
     assert "is not money owed" in text(staff.browser.get(f"/{form}/o1?item=hold-1").text)
 
 
+def test_staff_decide_in_the_dashboard_whether_a_refund_counts_toward_cancelled_goods(staff):
+    staff.order("o1", CUP, POT, settled=[{"by": "PayPal", "amount": 5499}])
+    staff.do(c.RefundOrder("o1", amount=1000))
+    staff.do(c.CancelOrder("o1", lines={1: 1}))
+    staff.browser.submit("/decide-refund/o1?item=cancelled-1", "/decide-refund/", earlier_refunds="deduct")
+    assert "Owed to the customer €10.00" in text(staff.html())
+
+
 def test_staff_record_a_partial_repayment_and_keep_the_rest_in_the_dashboard_and_the_cli(staff, monkeypatch):
     staff.order("o1", CUP, settled=[{"by": "PayPal", "amount": 2499}])
     staff.do(c.CancelOrder("o1"))
