@@ -105,7 +105,7 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 def deduct_allocated(view: OrderView, number: int, context: Context, left_at: datetime | None = None) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
     placed = view.order.placed
-    # A count relies on departure times only for a warehouse service's parcels, so staff's parcels request no new one.
+    # A count relies on departure times only for a warehouse service's parcels, so other orders request no new one.
     is_picked_by_service = any(parcel.last_pick for parcel in view.fulfillments.values())
     period = (placed.placed_at, context.now) if placed and is_picked_by_service else None
     shipped = stocks.ConfirmShipped(

@@ -25,7 +25,8 @@ from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
-from orderwright.events import PickRefused, ServiceMessageReceived, StockAdjusted, StockShipped
+from orderwright.events import PickRefused, ServiceMessageReceived, StockAdjusted, StockAllocated, StockShipped
+from tests.kit.event_histories import store_events
 from tests.kit.web.browser import Browser
 
 ADDRESS = {"name": "Ada Winter", "street": "Torstr. 1", "postal_code": "10119", "city": "Berlin", "country": "DE"}
@@ -350,6 +351,17 @@ def test_a_box_without_a_time_asks_for_no_count_if_the_last_one_preceded_the_ord
     first = box("a", 1, *shop.minutes_later(10))
     shop.report("shipped", boxes=(first, box("b", 2, None)))
     assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((102, 0), False)
+
+
+@pytest.mark.parametrize("orderwright_settings", [[{"id": "MAIN", "service": "manual"}]], indirect=True)
+def test_a_parcel_of_staff_asks_for_no_count_although_a_former_service_gave_times(shop, cli):
+    shop.submit()
+    allocated = StockAllocated(fulfillment_id="old+1", order_id="old", quantity=1)
+    shipped = StockShipped(fulfillment_id="old+1", quantity=1, at=datetime.now(UTC))
+    store_events(shop.pipeline.database_url, [("stock-MAIN+cup", allocated), ("stock-MAIN+cup", shipped)])
+    shop.count(99, *shop.minutes_later(10))
+    shop.execute(ShipParcel("A", tracking="T-a"))
+    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((96, 0), False)
 
 
 def test_a_loss_needs_confirmation_if_any_box_since_the_count_had_no_time(shop):
