@@ -408,7 +408,10 @@ def hold_unshipped_orders(shop: str, store: ShopStore, handler: CommandHandler, 
                 if handler.execute(hold, actor=actor).applied:
                     yield f"held the order {hold.order_id}, which has unshipped goods"
         except Poison as error:  # such as an undecodable event, which must not block the other orders
-            yield f"could not check the order {decode_id(order_id)}; hold it if it is from this shop: {error}"
+            yield (
+                f"could not check the order {decode_id(order_id)}, so it got no hold. If it is from this shop, hold it "
+                f"after you have fixed this error: {error}"
+            )
 
 
 def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:
