@@ -108,6 +108,12 @@ def test_an_invalid_file_names_the_line_and_the_cause(rows, message):
         read_bundles(Path("f.csv"))
 
 
+def test_a_quantity_with_a_thousands_separator_before_a_note_is_refused():
+    Path("f.csv").write_text("bundle,component,quantity,note\nset,peg,1,200\n", encoding="utf-8")
+    with pytest.raises(CommandRefused, match="line 2: the comma in 1,200 could be a thousands separator"):
+        read_bundles(Path("f.csv"))
+
+
 def test_the_http_api_manages_bundles_and_the_next_order_uses_the_new_recipe(database):
     with api_server(database) as server, Client.connect(server.url, token=server.token) as client:
         assert [client.set_bundle(sku, PARTS).status for sku in ("set", "set", "a/b")] == [

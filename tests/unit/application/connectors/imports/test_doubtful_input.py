@@ -78,6 +78,12 @@ def test_a_balance_with_another_explanation_is_accepted(status, balance, warns):
         assert (bool(result.order), bool(result.warnings)) == (True, warns)
 
 
+def test_a_quantity_with_a_thousands_separator_before_a_note_refuses_the_file(path):
+    row = {name: value for name, value in ROW.items() if name != "Qty"} | {"Qty": 1, "Gift note": 200}
+    with pytest.raises(CommandRefused, match="line 2: the comma in 1,200 could be a thousands separator"):
+        read(write_rows(path, [row]), MAPPING)
+
+
 def test_current_quantities_explain_a_balance():
     order = with_line(current_quantity=0, fulfillable_quantity=0) | money("current_total_price", 27.45)
     assert len(from_shopify(order | {"total_outstanding": "-22.50"}).order["lines"]) == 1
