@@ -74,22 +74,27 @@ def preview(
 @command(app, "remove", example="rules remove hold_rule step:approval")
 def remove(
     cli: Cli,
-    names: Annotated[list[str], typer.Argument(help="hold_rule, warehouse_rule or step:NAME", show_default=False)],
+    names: Annotated[
+        list[str], typer.Argument(help="hold_rule, warehouse_rule, step:NAME or settings_file", show_default=False)
+    ],
     *,
     dry_run: DryRun = False,
     yes: Yes = False,
 ) -> None:
-    """Confirm that the shop no longer uses a business rule or custom step, so that orders continue without it.
+    """Confirm that the shop no longer uses a business rule, custom step or settings file, so that orders continue.
 
     The database records the rules and steps of every worker that starts, and a worker that lacks one takes no order
-    past it. Remove the rule or step from the settings and restart all workers first.
+    past it. Remove the rule or step from the settings and restart all workers first. Remove settings_file before that
+    restart, because a worker without the file does not start.
     """
+    from orderwright.application.pipeline.engine.required_code import SETTINGS_FILE
+
     with cli.runtime() as runtime:
         recorded = runtime.maintenance.shop_code()
         for name in names:
             if name not in recorded:
                 raise NotFound(f"no rule or step {name!a} is recorded; the record has: {', '.join(recorded) or 'none'}")
-            if recorded[name]:
+            if recorded[name] and name != SETTINGS_FILE:
                 raise CommandRefused(
                     f"running workers still have {name}: {', '.join(recorded[name])}; remove it from their settings "
                     "and restart them, then repeat this command"

@@ -13,7 +13,7 @@ from orderwright.application.pipeline.settings.startup_settings import Settings
 from orderwright.application.support.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap import Runtime, live_database, processes
 from orderwright.entrypoints.bootstrap.connection_budget import reserved_sessions
 from orderwright.entrypoints.cli.exit_codes import is_privilege_error
 from orderwright.entrypoints.cli.web import has_web_extra
@@ -100,6 +100,8 @@ def check_startup(settings: Settings) -> Iterator[Finding]:
             if not roles.is_migrated:
                 runtime.maintenance.require_master_key()
                 processes.load_shop_code(runtime)
+            elif not omitted and live_database.is_live(runtime):
+                live_database.refuse_invented(runtime.gateway.simulated_services())
             with roles.building():
                 add_background_roles(roles, runtime, omitted=omitted)
             if has_web_extra():

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from orderwright.application.pipeline.settings.startup_settings import DEV_LOCK_FILE, Settings
+from orderwright.application.pipeline.settings.startup_settings import DEMO_LOCK_FILE, DEV_LOCK_FILE, Settings
 from orderwright.application.support.concurrency.close_on_fork import close_on_fork
 from orderwright.application.support.concurrency.file_lock import try_lock
 from orderwright.application.support.concurrency.waiting import wait_until
@@ -20,7 +20,6 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints import bootstrap
 
 EXIT_TIMEOUT_S = 20.0
-MARKER_FILE = "demo.lock"
 CUSTOMER_PAGE_FILE = "customer-page"
 POSTGRES_DIR = "postgres"
 GENERATED_PATHS = (
@@ -40,7 +39,7 @@ def fresh_demo_directory(directory: Path) -> Iterator[Path]:
     """Reset the directory, and lock it against other demo runs for the duration of the block."""
     _require_demo_directory(directory)
     directory.mkdir(parents=True, exist_ok=True)
-    with (directory / MARKER_FILE).open("ab") as marker, (directory / "users.lock").open("ab") as users:
+    with (directory / DEMO_LOCK_FILE).open("ab") as marker, (directory / "users.lock").open("ab") as users:
         if not try_lock(marker.fileno()):
             raise Misconfigured(f"a demo is already running in {directory}: stop it, or choose another --data-dir")
         # The child processes of a killed run need time to exit.
@@ -63,8 +62,8 @@ def lock_dev_directory(directory: Path) -> Iterator[None]:
             raise Misconfigured(
                 f"orderwright dev is already running in {directory}: stop it, or choose another --data-dir"
             )
-        if (directory / MARKER_FILE).exists():
-            with (directory / MARKER_FILE).open("ab") as marker:
+        if (directory / DEMO_LOCK_FILE).exists():
+            with (directory / DEMO_LOCK_FILE).open("ab") as marker:
                 if not try_lock(marker.fileno()):
                     raise Misconfigured(f"a demo is running in {directory}: stop it, or choose another --data-dir")
         (directory / "simulator.port").unlink(missing_ok=True)
@@ -115,7 +114,7 @@ def is_dev_running(directory: Path) -> bool:
 def _require_demo_directory(directory: Path) -> None:
     if directory.exists() and not directory.is_dir():
         raise Misconfigured(f"{directory} is not a directory: choose another --data-dir")
-    if directory.exists() and not (directory / MARKER_FILE).exists() and any(directory.iterdir()):
+    if directory.exists() and not (directory / DEMO_LOCK_FILE).exists() and any(directory.iterdir()):
         raise Misconfigured(
             f"{directory} contains non-demo files, and running the demo there could delete them: choose another "
             "--data-dir"

@@ -74,11 +74,16 @@ def configured_services(settings: Settings) -> Iterator[tuple[Service, Settings]
             yield "warehouse", own
 
 
-def live_connections(settings: Settings) -> Iterator[str]:
-    """Describe each built-in provider or shop through which Orderwright reaches real money or real customers."""
+def live_keys(settings: Settings) -> Iterator[str]:
+    """Describe each key of a built-in provider that spends real money."""
     for provider in PROVIDERS:
         if provider.is_selected(settings) and provider.is_live(settings):
             yield f"a live {provider.name} key"
+
+
+def live_connections(settings: Settings) -> Iterator[str]:
+    """Describe each built-in provider or shop through which Orderwright reaches real money or real customers."""
+    yield from live_keys(settings)
     for name, shop in settings.shops.items():
         if not is_loopback_url(shop.url):
             yield f"the shop {name}"

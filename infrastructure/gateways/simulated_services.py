@@ -9,7 +9,9 @@ keys must check the real emails.
 """
 
 import os
+import time
 from collections.abc import Callable, Collection, Iterator
+from math import inf
 from typing import Literal
 
 from orderwright.application.pipeline.ports.health_queries import SimulatedServices
@@ -18,7 +20,7 @@ from orderwright.application.pipeline.settings.startup_settings import DEV_LOCK_
 from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.application.support.loopback import is_loopback_url
 from orderwright.domain import outside
-from orderwright.domain.errors import Misconfigured, OrderwrightError, Unavailable
+from orderwright.domain.errors import Misconfigured, OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.adapter_selection import auth_headers
 from orderwright.infrastructure.gateways.health import HealthCheckForbidden, NoHealthCheck, health, mode
@@ -27,6 +29,7 @@ _Kind = Literal["simulated", "test", "live", "real", "unknown"]
 """A "live" service has reported that mode. `providers.live_connections` recognizes the keys of built-in providers."""
 _KIND_BY_MODE: dict[str, _Kind] = {"live": "live", "test": "test"}
 _IN_PROCESS_FAKES = f"{__package__}.inprocess"
+ASK_AGAIN_S = 10.0
 
 
 def find_simulated_services(settings: Settings) -> SimulatedServices:
@@ -39,18 +42,21 @@ def find_simulated_services(settings: Settings) -> SimulatedServices:
     reported = [f"the live {name} service" for name in of_kind("live") if name in providers.MOVES_MONEY_OR_GOODS]
     live = (*providers.live_connections(settings), *reported)
     mail = ("a real mail server",) if _has_remote_mail_server(settings) else ()
-    invented = (*(of_kind("simulated") if live or mail else ()), *(of_kind("test") if live else ()))
+    not_real = dict.fromkeys((*of_kind("simulated"), *of_kind("test")))
+    invented = tuple(name for name in not_real if providers.must_be_real(name, settings))
     return SimulatedServices(
         simulated=of_kind("simulated"),
         in_test_mode=of_kind("test"),
         unknown=of_kind("unknown"),
-        forbidden=tuple(name for name in dict.fromkeys(invented) if providers.must_be_real(name, settings)),
+        invented=invented,
+        forbidden=tuple(name for name in invented if live or (mail and name in of_kind("simulated"))),
         live_connections=live or mail,
+        live_services=(*providers.live_keys(settings), *reported),
     )
 
 
 def can_mix_live_and_simulated(settings: Settings) -> bool:
-    """Return whether the services need to be classified. One service for everything is either live or simulated."""
+    """Return whether the settings alone can be a harmful mix. One service for everything is either live or simulated."""
     services = [
         (name, own) for name, own in providers.configured_services(settings) if name in providers.MOVES_MONEY_OR_GOODS
     ]
@@ -77,14 +83,23 @@ def is_for_tests(name: Service, settings: Settings) -> bool:
 
 
 class SimulationGuard:
-    """Classifies the `unknown` services when they are called. `refuse` raises `Misconfigured` for a harmful result."""
+    """Classifies the `unknown` services when they are called. `refuse` raises `Misconfigured` for a harmful result.
+
+    With `may_mix`, a service that still fails its health check gets no call while another one could be its opposite.
+    """
 
     def __init__(
-        self, settings: Settings, unknown: Collection[str], refuse: Callable[[SimulatedServices], object]
+        self,
+        settings: Settings,
+        unknown: Collection[str],
+        refuse: Callable[[SimulatedServices], object],
+        *,
+        may_mix: bool,
     ) -> None:
         self._settings = settings
         self._unknown = unknown
-        self._cleared: set[tuple[str, str]] = set()
+        self._cleared_until: dict[tuple[str, str], float] = {}
+        self._may_mix = may_mix
         self._refuse = refuse
 
     def __call__(self, request: outside.Request) -> None:
@@ -93,15 +108,17 @@ class SimulationGuard:
         if service is None or service not in self._unknown:
             return
         warehouse = request.service_name if isinstance(request, outside.PickRequest) else ""
-        if (service, warehouse) not in self._cleared:
-            run_blocking(lambda: self._check(service, warehouse))
-            self._cleared.add((service, warehouse))
+        if time.monotonic() >= self._cleared_until.get((service, warehouse), -inf):
+            kind = run_blocking(lambda: self._check(service, warehouse))
+            self._cleared_until[service, warehouse] = time.monotonic() + ASK_AGAIN_S if kind == "unknown" else inf
 
-    def _check(self, service: Service, warehouse: str) -> None:
+    def _check(self, service: Service, warehouse: str) -> _Kind:
         """Check only the called warehouse's health, so that the outage of another one does not stop it."""
         is_configured = any(item.id == warehouse for item in self._settings.warehouses)
         own = self._settings.of_warehouse(warehouse) if is_configured else self._settings
         kind = _kind(service, _choice(service, own), own)
+        if kind == "unknown" and not self._may_mix:
+            return kind
         found = find_simulated_services(self._settings)
         same_server = {name for name in ("payment", "carrier") if _choice(name, own) == _choice(service, own)}
         suspects = {*found.simulated, *found.in_test_mode, *(set(found.unknown) - same_server - {service})}
@@ -114,8 +131,9 @@ class SimulationGuard:
             )
         try:
             self._refuse(found)
-        except Misconfigured as error:
+        except (Misconfigured, StoreUnavailable) as error:
             raise Unavailable(str(error)) from None
+        return kind
 
 
 def _service_of(request: outside.Request) -> Service | None:

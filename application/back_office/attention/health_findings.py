@@ -59,7 +59,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
 def run_checks(query: AttentionQuery) -> Iterator[Finding]:
     """Yield findings that list the newest problems of each kind and say how to fix the first one.
 
-    Stalled orders are left out, because `doctor.job_queue` already reports them.
+    Stalled orders and missing code are left out, because `doctor.job_queue` and `doctor.shop_code` report them.
     """
     counts = query.counts()
     for kind, check in CHECKS_BY_KIND.items():

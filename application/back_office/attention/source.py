@@ -14,6 +14,7 @@ from orderwright.application.pipeline.projections.attention_rows import Attentio
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.attention_item import Action, Item, Kind
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.values import Money
 
 
@@ -67,6 +68,7 @@ class SourceContext:
     breakers: Callable[[], BreakerControl]
     lagging_shops: Callable[[], Sequence[ShopHealth]]
     stall: Callable[[], Stall | None]  # why stock allocation has stalled, if it has
+    blocked_steps: Callable[[], Mapping[Step, Sequence[str]]]  # the names that each step's workers lack
     now: Callable[[], datetime]
     zone: tzinfo
     suppliers: Mapping[str, str]  # by SKU, a warehouse without tracked stock that supplies it

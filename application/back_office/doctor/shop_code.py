@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from orderwright.application.back_office.custom_steps.definition import CustomStep, load_steps, planned
 from orderwright.application.back_office.doctor.findings import Finding
-from orderwright.application.pipeline.engine.required_code import lacking, remedy
+from orderwright.application.pipeline.engine.required_code import SETTINGS_FILE, lacking, remedy
 from orderwright.application.pipeline.ports.store import LeaseOwner
 from orderwright.application.pipeline.settings.fingerprints import SettingFingerprints
 from orderwright.application.pipeline.settings.startup_settings import Settings
@@ -31,9 +31,11 @@ Workers = Sequence[tuple[str, Mapping[str, str]]]
 
 
 def describe(settings: Settings) -> dict[str, str]:
-    """Describe this process's steps and rules by name. Call it at startup, before the files can change."""
+    """Describe this process's steps, rules and file by name. Call it at startup, before the files can change."""
     rules = {"hold_rule": settings.hold_rule, "warehouse_rule": settings.warehouse_rule}
     described = {name: f"{path} ({_checksum(_source(import_object(path)))})" for name, path in rules.items() if path}
+    if settings.file:
+        described[SETTINGS_FILE] = str(settings.file).encode(errors="replace").decode()  # storable as text
     steps = load_steps(settings.custom_steps)
     return described | {f"step:{name}": _step_checksum(step) for name, step in steps.items()}
 
@@ -77,13 +79,13 @@ def examine_settings(workers: Workers, own: SettingFingerprints) -> Iterator[Fin
 def examine(workers: Workers, recorded: Collection[str]) -> Iterator[Finding]:
     """Compare the running workers with the recorded names, and with each other. Yields nothing without a name."""
     if incomplete := _workers_by_lacking_name(workers, recorded):
-        why = f"workers take no order past a rule or step that they lack: {_list_lacking(incomplete)}"
+        why = f"workers take no order past a rule, step or file that they lack: {_list_lacking(incomplete)}"
         yield Finding.fail(CHECK, why, fix=remedy(incomplete))
     elif differences := list(_differences(workers)):
         fix = "give every worker the same settings and modules, and restart it; then check the recent orders"
         yield Finding.warn(CHECK, f"the workers differ: {'; '.join(differences)}", fix=fix)
-    elif recorded:
-        yield Finding.ok(CHECK, f"no running worker lacks a rule or step of the shop: {', '.join(recorded)}")
+    elif code := [name for name in recorded if name != SETTINGS_FILE]:
+        yield Finding.ok(CHECK, f"no running worker lacks a rule or step of the shop: {', '.join(code)}")
 
 
 def examine_before_upgrade(workers: Workers) -> Iterator[Finding]:
@@ -93,6 +95,17 @@ def examine_before_upgrade(workers: Workers) -> Iterator[Finding]:
             f"after the upgrade, workers take no order past a rule or step that they lack: {_list_lacking(incomplete)}"
         )
         yield Finding.warn(CHECK, why, fix="give every worker the same settings and modules")
+
+
+def blocked_steps(workers: Workers, recorded: Collection[str]) -> dict[Step, list[str]]:
+    """Return the steps that every running worker withholds, each with the names that the most complete one lacks."""
+    blocked = {}
+    for step in Step:
+        runners = [described for _, described in workers if step in _steps(described)]
+        names = min((lacking(recorded, own=described, steps=[step]) for described in runners), key=len, default=None)
+        if names:
+            blocked[step] = names
+    return blocked
 
 
 def workers_by_name(workers: Workers) -> dict[str, list[str]]:
@@ -111,11 +124,14 @@ def _code(described: Mapping[str, str]) -> dict[str, str]:
     return code | {f"step:{name}": checksum for name, checksum in listed}
 
 
+def _steps(described: Mapping[str, str]) -> Sequence[str]:
+    return described.get(_STEPS, "").split() or list(Step)
+
+
 def _workers_by_lacking_name(workers: Workers, recorded: Collection[str]) -> dict[str, list[str]]:
     found = defaultdict(list)
     for worker, described in workers:
-        steps = described.get(_STEPS, "").split() or list(Step)
-        for name in lacking(recorded, own=_code(described), steps=steps):
+        for name in lacking(recorded, own=_code(described), steps=_steps(described)):
             found[name].append(worker)
     return dict(sorted(found.items()))
 
@@ -131,7 +147,7 @@ def _differences(workers: Workers) -> Iterator[str]:
         for name, version in _code(described).items():
             versions[name].setdefault(version, []).append(worker)
     for name, workers_by_version in sorted(versions.items()):
-        if len(workers_by_version) > 1:
+        if len(workers_by_version) > 1 and name != SETTINGS_FILE:  # each host may have its own path
             variants = (f"{version} on {_list_names(names)}" for version, names in workers_by_version.items())
             yield f"{name} is {', but '.join(variants)}"
 

@@ -154,14 +154,17 @@ class ServiceHealth(NamedTuple):
 class SimulatedServices(NamedTuple):
     """The services, such as `carrier`, that are simulated, in test mode, or unconfigured or not answering.
 
-    `forbidden` lists the simulated and test services that the operator has not allowed together with `live_connections`.
+    `invented` lists the simulated and test services that move money or goods and are not in `allow_simulated`, and
+    `forbidden` those of them that conflict with `live_connections`. `live_services` omits the shops and the mail server.
     """
 
     simulated: tuple[str, ...]
     in_test_mode: tuple[str, ...]
     unknown: tuple[str, ...]
+    invented: tuple[str, ...]
     forbidden: tuple[str, ...]
     live_connections: tuple[str, ...]
+    live_services: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -124,6 +124,8 @@ def load(
     has_carrier = "carrier_service" in values or settings.gateway_url
     if not has_carrier and all(warehouse.buys_labels for warehouse in settings.warehouses):
         settings = settings.model_copy(update={"carrier_service": "manual"})  # no parcel needs a label provider
+    if path.exists():
+        settings.record_file(path.absolute())
     return settings, origins
 
 

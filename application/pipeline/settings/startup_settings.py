@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, TypeAdapter
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, PrivateAttr, SecretStr, TypeAdapter
 
 from orderwright.application.pipeline.settings.durations import IN_DAYS, IN_SECONDS
 from orderwright.application.pipeline.settings.shipping_settings import (
@@ -32,6 +32,8 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PARCEL_OVERDUE_AFTER_S = 14 * 86_400.0
 PROVIDER_NAME = r"[a-z0-9]{1,40}"
+DEMO_LOCK_FILE = "demo.lock"
+"""The file that marks a `data_dir` whose contents `orderwright demo` may delete."""
 DEV_LOCK_FILE = "dev.lock"
 """The file in `data_dir` that `orderwright dev` locks while it runs, and leaves behind."""
 
@@ -220,8 +222,8 @@ class Settings(BaseModel):
     )
     allow_simulated: tuple[Literal["payment", "carrier", "warehouse"], ...] = Field(
         (),
-        description="services that may be simulated or in test mode together with a live service, a shop or a mail "
-        "server outside loopback: payment, carrier, warehouse",
+        description="services that may be simulated or in test mode on a live database, or together with a live "
+        "service, a shop or a mail server outside loopback: payment, carrier, warehouse",
     )
     service_token: SecretStr | None = Field(
         None, description="bearer token sent to services that implement the Orderwright HTTP protocol"
@@ -621,7 +623,18 @@ class Settings(BaseModel):
         7, description="hour (UTC) at which the daily summary is sent to alert_mail"
     )
 
+    _file: Path | None = PrivateAttr(None)
+
+    def record_file(self, path: Path) -> None:
+        """Remember the settings file that the loader has read."""
+        self._file = path
+
     # --- derived values ---
+
+    @property
+    def file(self) -> Path | None:
+        """The absolute path of the settings file, or None if the loader found none."""
+        return self._file
 
     @property
     def zone(self) -> tzinfo:

@@ -211,7 +211,7 @@ NEEDS_PERSONAL_DATA = frozenset(
 
 
 class Kind(StrEnum):
-    """The kinds of problem. The last ten come from the stock, clock, shops, job queue and breakers."""
+    """The kinds of problem. The last eleven come from the stock, clock, shops, job queue and breakers."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -242,6 +242,7 @@ class Kind(StrEnum):
     DEAD_LETTER = "dead_letter"
     DISCARDED = "discarded"
     STALLED = "stalled"
+    MISSING_CODE = "missing_code"
     BREAKER = "breaker"
 
     @property

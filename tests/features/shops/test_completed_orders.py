@@ -695,7 +695,7 @@ def test_a_shipment_that_names_a_download_can_be_confirmed(connect_in_memory):
 @only_woocommerce
 def test_a_connector_without_the_recorded_warehouse_rule_chooses_no_warehouse(connect):
     shop = open_shop(connect)
-    shop.runtime.storage.store().record_shop_code(["warehouse_rule"])
+    shop.runtime.storage.store().record_shop_code({"warehouse_rule": "shop:rank"})
     order = complete(shop, {"CUP": 2})
     assert (shop.shipped(order), on_hand(shop)) == ({}, 20)
     with pytest.raises(CommandRefused, match="warehouse_rule"):

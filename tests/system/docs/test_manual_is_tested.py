@@ -66,6 +66,7 @@ TESTED = {
     ),
     "docs/how-to/warehouse.md": (4, "system/docs/test_back_office.py", "system/docs/test_development_server.py"),
     "docs/how-to/warehouse-service.md": (4, "system/docs/test_warehouse_service.py"),
+    "docs/operations/change-settings.md": (1, "system/e2e/test_missing_rules.py"),
     "docs/operations/backup.md": (
         8,
         "system/upgrade/test_older_dumps.py",

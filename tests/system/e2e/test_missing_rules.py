@@ -1,7 +1,9 @@
-"""Real workers in two directories, of which only one has the shop's hold rule and custom step."""
+"""Real workers in two directories, of which only one has the shop's settings file, hold rule and custom step."""
 
 import psycopg
 
+from orderwright.entrypoints.cli.exit_codes import REFUSED
+from tests.kit.docs.page import Page
 from tests.kit.program import Program, order_file
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
@@ -40,8 +42,33 @@ def test_a_worker_in_another_directory_takes_no_order_past_the_rules(program, da
             assert (count("HoldPlaced"), count("CustomStepsPlanned"), state()) == (30, 30, "fail")
             complete.stop()
         program.call("submit", order_file(tmp_path / "orders.jsonl", 31))
-        other.await_output("orderwright rules remove hold_rule step:approval")
+        other.await_output("orderwright rules remove settings_file")
         assert count("RiskAssessed") == 30
+        assert "Waiting for the hold rule and the settings file" in program.call("orders", "show", "A-30").out
+
+
+def test_a_worker_without_the_settings_file_does_not_start_until_the_move_is_confirmed(program, simulator, tmp_path):
+    file = tmp_path / "orderwright.toml"
+    file.write_text('warehouse_service = "manual"\n')
+    (tmp_path / "elsewhere").mkdir()
+    program.environment["ORDERWRIGHT_GATEWAY_URL"] = simulator.url
+    elsewhere = Program(tmp_path / "elsewhere", program.environment)
+    with program.running("worker") as first:
+        first.await_output("registered")
+        for command in (["worker"], ["run", "--port=0"], ["recover", "--yes"]):
+            refused = elsewhere.call(*command)
+            assert (refused.code, f"the shop's workers read {file}:" in refused.err) == (REFUSED, True), refused.err
+
+        moved = tmp_path / "elsewhere/changed.toml"
+        moved.write_text('warehouse_service = "manual"\nreturn_window_days = 14\n')
+        with elsewhere.running("worker", ORDERWRIGHT_CONFIG=str(moved)) as second:
+            second.await_output("registered")
+            assert "steps and rules" not in {row["check"] for row in program.call("doctor", "--json").json()}
+
+        [confirmation] = Page("docs/operations/change-settings.md").blocks("sh")
+        assert program.call(*confirmation.split()[1:]).code == 0
+        with elsewhere.running("worker", ORDERWRIGHT_WAREHOUSE_SERVICE="manual") as third:
+            third.await_output("registered")
 
 
 def test_doctor_finds_such_a_worker_before_the_upgrade(empty_database, simulator, tmp_path):

@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 
 from orderwright import CustomStep
 from orderwright.application.pipeline.settings.loader import load
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.exit_codes import REFUSED, USAGE
@@ -134,6 +135,24 @@ def test_orders_wait_with_all_their_attempts_until_a_worker_with_the_rule_return
     assert team.count(applied) == 4
 
 
+@pytest.mark.parametrize("name", CHANGES)
+def test_a_waiting_order_and_home_name_what_a_rollback_has_removed(team, name):
+    new = team.start(CHANGES[name][0])
+    assert team.shop.open_items() == []  # during the deploy, one worker has it
+    team.stop(new)
+    team.submit(1)
+    team.shop.wait(minutes=10)
+    remedy = f"orderwright rules remove {name}"
+    assert [(item.kind, item.key) for item in team.shop.open_items()] == [(Kind.MISSING_CODE, name)]
+    assert remedy in team.shop.run("orders show A-0")
+    browser = team.shop.dashboard()
+    assert remedy in browser.get("/order/A-0").text
+    assert remedy in browser.get("/attention").text
+    team.shop.run(f"rules remove {name} --yes")
+    team.await_poll()
+    assert (team.shop.open_items(), team.parcels()) == ([], 1)
+
+
 def test_a_rollback_needs_the_manuals_command_and_no_further_restart(team):
     new = team.start(HOLD | STEP)
     team.shop.run(REMOVE, code=REFUSED)
@@ -198,4 +217,4 @@ def test_dev_keeps_the_record_of_a_database_that_it_does_not_own(team):
     team.stop(team.start(HOLD))
     with Runtime(load()[0]) as runtime:
         runtime.maintenance.remove_unused_shop_code()
-    assert team.query("SELECT name FROM shop_code") == [("hold_rule",)]
+    assert team.query("SELECT name FROM shop_code ORDER BY name") == [("hold_rule",), ("settings_file",)]

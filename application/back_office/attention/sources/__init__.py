@@ -5,6 +5,7 @@ from orderwright.application.back_office.attention.sources import breakers, jobs
 
 SOURCES: tuple[type[Source], ...] = (
     breakers.Breakers,
+    jobs.MissingCode,
     order_rules.OrderRules,
     parcels.LateParcels,
     jobs.DeadLetters,

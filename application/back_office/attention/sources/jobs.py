@@ -3,7 +3,9 @@
 from collections.abc import Iterator, Mapping
 
 from orderwright.application.back_office.attention.source import AttentionItem, Source
+from orderwright.application.pipeline.engine import required_code
 from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.ports.health_queries import Stall
 from orderwright.application.pipeline.projections.attention_rows import DeadLetterRow, PageRequest
 from orderwright.application.pipeline.queries.display_formatting import describe_step
 from orderwright.application.pipeline.queries.job_descriptions import describe_key
@@ -111,13 +113,39 @@ class MissingSteps(Source):
         return self.context.rows.missing_steps().counts()
 
 
+class MissingCode(Source):
+    """The rules, steps and settings file that every running worker lacks. They stop all orders, so they come first."""
+
+    kinds = frozenset({Kind.MISSING_CODE})
+    is_pinned = True
+
+    def page(self, _request: PageRequest) -> Iterator[AttentionItem]:
+        doctor = Action(ActionName.RUN_DOCTOR)
+        for name in self._names():
+            yield AttentionItem(
+                kind=Kind.MISSING_CODE,
+                key=name,
+                problem=f"Orders wait, because no running worker has {required_code.title(name)}",
+                action=required_code.advice_for_staff([name]),
+                actions=(doctor,),
+                command=doctor.command,
+                since=None,
+            )
+
+    def counts(self) -> Mapping[Kind, int]:
+        return {Kind.MISSING_CODE: len(self._names())}
+
+    def _names(self) -> list[str]:
+        return sorted({name for names in self.context.blocked_steps().values() for name in names})
+
+
 class StalledAllocations(Source):
     """The orders that wait while stock allocation has stalled."""
 
     kinds = frozenset({Kind.STALLED})
 
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
-        stall = self.context.stall()
+        stall = self._stall()
         if stall is None:
             return
         for row in self.context.rows.unallocated_orders().page(request):
@@ -133,7 +161,12 @@ class StalledAllocations(Source):
             )
 
     def counts(self) -> Mapping[Kind, int]:
-        return self.context.rows.unallocated_orders().counts() if self.context.stall() else {}
+        return self.context.rows.unallocated_orders().counts() if self._stall() else {}
+
+    def _stall(self) -> Stall | None:
+        """Leave a stall to `MissingCode` if that has its cause."""
+        stall = self.context.stall()
+        return stall if stall and Step.ALLOCATE not in self.context.blocked_steps() else None
 
 
 def _open_advice(row: DeadLetterRow) -> Advice:

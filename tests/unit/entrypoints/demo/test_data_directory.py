@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.pipeline.settings.startup_settings import DEMO_LOCK_FILE
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.demo.data_directory import MARKER_FILE, lock_dev_directory
+from orderwright.entrypoints.demo.data_directory import lock_dev_directory
 
 
 def test_second_dev_in_the_same_directory_is_rejected(tmp_path: Path) -> None:
@@ -26,7 +27,7 @@ def test_lock_is_released_on_exit(tmp_path: Path) -> None:
 
 
 def test_dev_is_rejected_while_a_demo_is_running(tmp_path: Path) -> None:
-    with (tmp_path / MARKER_FILE).open("ab") as mark:
+    with (tmp_path / DEMO_LOCK_FILE).open("ab") as mark:
         fcntl.flock(mark, fcntl.LOCK_EX)
         with pytest.raises(Misconfigured, match="a demo is running in"), lock_dev_directory(tmp_path):
             pass
