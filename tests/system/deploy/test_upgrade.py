@@ -33,7 +33,7 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, RELEASE_0_5_0, ROLLING_MIGRATION
+from tests.system.upgrade.releases import RELEASE_0_5_0, RELEASE_0_11_0, ROLLING_MIGRATION
 
 pytestmark = [
     pytest.mark.process,
@@ -125,9 +125,9 @@ def test_a_stopped_server_stays_stopped_and_rolls_back_to_the_recorded_time(serv
 
 
 @pytest.mark.night
-def test_a_restored_backup_of_the_previous_release_waits_after_its_upgrade(tmp_path):
+def test_a_restored_backup_of_a_release_without_the_gate_waits_after_its_upgrade(tmp_path):
     """The backup is so recent that only the restore script can tell it from a failover."""
-    with installed_release(PREVIOUS_RELEASE, tmp_path) as server:
+    with installed_release(RELEASE_0_11_0, tmp_path) as server:
         repair_step(server)
         submit(server, range(1))
         server.run_script(f"{DEPLOY}/release.sh")  # installs this checkout's restore script
@@ -145,8 +145,8 @@ def test_a_restored_backup_of_the_previous_release_waits_after_its_upgrade(tmp_p
 
 
 @pytest.mark.night
-def test_a_server_that_was_restored_and_used_with_the_previous_release_does_not_wait_after_its_upgrade(tmp_path):
-    with installed_release(PREVIOUS_RELEASE, tmp_path) as server:
+def test_a_server_that_was_restored_and_used_with_a_release_without_the_gate_does_not_wait_after_its_upgrade(tmp_path):
+    with installed_release(RELEASE_0_11_0, tmp_path) as server:
         repair_step(server)
         server.run_script(f"{DEPLOY}/release.sh")
         back_up_and_restore(server)
