@@ -46,6 +46,7 @@ FAMILIES = {
     "DeadLetters": ["dead-letter-N"],
     "OverdueCalls": ["overdue-*-N-N"],
     "MissingSteps": ["missing-*-N-N"],
+    "MissingCode": ["hold_rule", "warehouse_rule", "settings_file", "step:*"],
     "StalledAllocations": ["plan-N"],
     "UnknownSkus": ["sku-*"],
     "NeededTransfers": ["transfer-*"],
