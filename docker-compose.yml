@@ -17,7 +17,6 @@ x-settings: &settings
   ORDERWRIGHT_CONFIG: /etc/orderwright/orderwright.toml
   ORDERWRIGHT_DATABASE_URL_FILE: /run/secrets/database_url
   ORDERWRIGHT_COORDINATION_URL: ${COORDINATION_URL:-etcd://etcd:2379}
-  ORDERWRIGHT_PRIVATE_HOSTS: postgres,rabbitmq,etcd # their traffic stays on this project's network
   ORDERWRIGHT_GATEWAY_URL: ${GATEWAY_URL:-http+insecure://simulator:8077}
   ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS: ${WEBHOOK_ALLOWED_NETWORKS:-}
   ORDERWRIGHT_LOG_LEVEL: ${LOG_LEVEL:-info}

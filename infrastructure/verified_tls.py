@@ -1,11 +1,12 @@
 """Refuse a database, broker or etcd server on a public address, unless the connection verifies its certificate.
 
-A host is public if its name resolves to a globally routable address, so the names of Compose, Kubernetes and private
-networks need no setting. `private_hosts` exempts a private network that uses such addresses. A name that does not
-resolve is not refused, because an outage of DNS must not stop a process for good.
+A host is public if its name resolves to a globally routable address. A name without a dot, or in a Kubernetes cluster's
+domain, is always private, because GKE gives its Services such addresses. `private_hosts` exempts other private networks
+that use them. A name that does not resolve is not refused, because an outage of DNS must not stop a process for good.
 """
 
 import os
+import re
 import socket
 from collections.abc import Iterator
 from functools import cache
@@ -22,10 +23,8 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.sqlalchemy_url import to_libpq
 
 URL_SETTINGS = ("database_url", "direct_url", "keys_url", "replica_url", "outbox_url", "broker_url", "coordination_url")
-_POSTGRES_REMEDY = (
-    "add sslmode=verify-full&sslrootcert=FILE to the URL, or set PGSSLMODE=verify-full and PGSSLROOTCERT=FILE, where "
-    "FILE holds your provider's CA certificates"
-)
+# The first letter excludes an address that is written as one number.
+_INTERNAL_NAME = re.compile(r"[a-z][\w-]*|.+\.(svc|cluster\.local)\.?", re.IGNORECASE)
 _AMQP_REMEDY = "use amqps://, and set `broker_ca` for a private CA"
 _ETCD_REMEDY = "use etcds://, and set `etcd_ca`"
 
@@ -67,21 +66,34 @@ def _unverified_hosts(url: str) -> Iterator[tuple[str, str]]:
         case "pgmq":
             yield from _unverified_hosts(f"postgresql://{rest}") if rest else ()
         case _:
-            yield from ((host, _POSTGRES_REMEDY) for host in _unverified_postgres_hosts(to_libpq(url)))
+            yield from _unverified_postgres_hosts(to_libpq(url))
 
 
-def _unverified_postgres_hosts(dsn: str) -> list[str]:
+def _unverified_postgres_hosts(dsn: str) -> list[tuple[str, str]]:
     parameters = conninfo_to_dict(dsn)
 
     def parameter(name: str) -> str:
         return str(parameters.get(name) or os.environ.get(f"PG{name.upper()}", ""))  # as libpq does
 
-    is_verified = parameter("sslmode") == "verify-full" or parameter("sslrootcert") == "system"
-    return [] if is_verified else (parameter("hostaddr") or parameter("host")).split(",")
+    mode = parameter("sslmode")
+    if mode == "verify-full" or parameter("sslrootcert") == "system":
+        return []
+    if parameters.get("sslmode"):
+        source = "from the URL, which overrides PGSSLMODE"
+        change = "set sslmode=verify-full&sslrootcert=FILE in the URL"
+    else:
+        source = "from PGSSLMODE" if mode else "the default"
+        change = (
+            "add sslmode=verify-full&sslrootcert=FILE to the URL, or set PGSSLMODE=verify-full and PGSSLROOTCERT=FILE"
+        )
+    remedy = f"sslmode is {mode or 'prefer'}, {source}; {change}, where FILE holds your provider's CA certificates"
+    return [(host, remedy) for host in (parameter("hostaddr") or parameter("host")).split(",")]
 
 
 @cache
 def _is_public(host: str) -> bool:
+    if _INTERNAL_NAME.fullmatch(host):
+        return False
     try:
         addresses = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):

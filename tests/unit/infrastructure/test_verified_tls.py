@@ -21,6 +21,10 @@ ADDRESSES = {
     "db.flycast": "fdaa::3",  # Fly.io
     "db.vpn": "100.64.0.7",
 }
+CLUSTER_NAMES = ("etcd", "db.data.svc", "DB.data.svc.cluster.local", "db.data.svc.cluster.local.")
+ADDRESSES |= dict.fromkeys(CLUSTER_NAMES, "34.118.224.7")  # GKE
+PUBLIC_NAMES = ("2606:4700::1", "16909060", "db.svc.public.invalid", "db.cluster.local.invalid")
+ADDRESSES |= dict.fromkeys(PUBLIC_NAMES, "1.2.3.4")
 PUBLIC_DATABASE = "postgresql://shop:hunter2@public.invalid/shop"
 
 
@@ -69,6 +73,8 @@ def test_a_public_host_is_refused_unless_it_is_declared_private(setting, url, re
     "values",
     [
         *({"database_url": f"host={host}"} for host in ("postgres", "db.shop.svc", "db.flycast", "db.vpn", "/run")),
+        *({"database_url": f"host={host}"} for host in CLUSTER_NAMES),
+        {"coordination_url": "etcd://etcd:2379"},
         {"database_url": "host=unresolved.invalid"},
         {"database_url": f"{PUBLIC_DATABASE}?sslmode=verify-full"},
         {"database_url": f"{PUBLIC_DATABASE}?sslrootcert=system"},
@@ -79,11 +85,32 @@ def test_a_private_host_or_verified_tls_is_accepted(values):
     check(**values)
 
 
+@pytest.mark.parametrize("host", PUBLIC_NAMES)
+def test_a_public_host_that_resembles_an_internal_name_is_refused(host):
+    with pytest.raises(Misconfigured):
+        check(database_url=f"host={host}")
+
+
 def test_the_variables_of_the_hosting_guide_verify_a_url_that_the_platform_manages(monkeypatch):
     page = Page("docs/operations/hosting-platform.md")
     for prefix in ("PGSSLMODE=", "PGSSLROOTCERT="):
         monkeypatch.setenv(*page.span(prefix).split("="))
     check(database_url=PUBLIC_DATABASE)
+
+
+@pytest.mark.parametrize(
+    ("query", "variable", "cause", "remedy"),
+    [
+        ("?sslmode=require", "verify-full", "sslmode is require, from the URL", "in the URL"),
+        ("", "require", "sslmode is require, from PGSSLMODE", "set PGSSLMODE=verify-full"),
+        ("", "", "sslmode is prefer, the default", "set PGSSLMODE=verify-full"),
+    ],
+)
+def test_the_refusal_names_the_effective_sslmode_and_its_source(monkeypatch, query, variable, cause, remedy):
+    monkeypatch.setenv("PGSSLMODE", variable)
+    with pytest.raises(Misconfigured, match=f"{cause}.*{remedy}") as refusal:
+        check(database_url=PUBLIC_DATABASE + query)
+    assert ("set PGSSLMODE" in str(refusal.value)) == (not query)
 
 
 def test_a_producer_is_refused_only_for_the_server_that_it_uses(monkeypatch):
