@@ -23,6 +23,8 @@ BEGIN
     RETURN NULL;
 END $$;
 
+REVOKE EXECUTE ON FUNCTION erase_product_names() FROM PUBLIC;
+
 -- A role that can create temporary tables must not be able to substitute them for ours.
 DO $$
 BEGIN

@@ -4,6 +4,8 @@ CREATE OR REPLACE FUNCTION is_erased(key_owner text) RETURNS boolean LANGUAGE sq
     SELECT EXISTS (SELECT FROM person_keys k WHERE k.owner = key_owner COLLATE "C" AND k.erased_at IS NOT NULL)
 $$;
 
+REVOKE EXECUTE ON FUNCTION is_erased(text) FROM PUBLIC;
+
 -- A role that can create temporary tables must not be able to substitute them for ours.
 DO $$
 BEGIN

@@ -16,6 +16,7 @@ from examples.daily_revenue import DailyRevenue
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
+from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
@@ -98,6 +99,9 @@ STATEMENTS: dict[str, set[str]] = {
     "SELECT epoch FROM fences FOR SHARE": {"writer", "projector"},
     "SELECT orderwright_backlog()": {"writer", "reader"},
     "SELECT advance_counters()": {"writer"},
+    "SELECT awaited_confirmation()": set(grants.ROLES),
+    "SELECT notice_history()": {"writer", "projector"},
+    "SELECT is_erased('c-1')": {"projector"},
     "UPDATE installation SET webhook_sequence_offset = 0": set(),
     "DELETE FROM orderwright_migrations": set(),
     "CREATE TABLE mine ()": set(),
@@ -212,6 +216,24 @@ def test_security_definer_functions_set_their_search_path(database: str) -> None
             " AND NOT coalesce(p.proconfig::text LIKE '%search_path=%pg_temp%', false)"
         ).fetchall()
     assert unsafe == []
+
+
+def test_public_cannot_execute_a_security_definer_function(database: str) -> None:
+    query = """SELECT proname FROM pg_proc WHERE prosecdef AND pronamespace = current_schema()::regnamespace
+        AND has_function_privilege('public', oid, 'EXECUTE')"""
+    with psycopg.connect(database) as connection:
+        assert connection.execute(query).fetchall() == []
+
+
+def test_the_reader_can_read_the_latest_restore(shared_logins: Logins) -> None:
+    with closing(PostgresStore(shared_logins["reader"])) as store:
+        assert store.latest_restore() is None
+
+
+def test_a_login_that_appends_events_cannot_skip_the_check_for_a_restore(logins: Logins, database: str) -> None:
+    execute(database, f"REVOKE ALL ON FUNCTION awaited_confirmation FROM {conninfo_to_dict(logins['writer'])['user']}")
+    with pytest.raises(pg.InsufficientPrivilege):
+        connect(logins["writer"], application="test")
 
 
 def test_doctor_reports_logins_that_can_modify_events(database: str, logins: Logins) -> None:

@@ -84,6 +84,33 @@ def test_the_migrations_grant_their_new_tables_to_the_writer_and_the_projector_o
     }
 
 
+def test_the_migrations_leave_each_role_the_functions_that_it_used_through_public(empty_database, roles, tmp_path):
+    def functions_by_kind():
+        query = """SELECT proname FROM pg_proc WHERE proname IN ('awaited_confirmation', 'notice_history', 'is_erased')
+            AND has_function_privilege('{}', oid, 'EXECUTE') ORDER BY 1"""
+        return {kind: [name for (name,) in execute(empty_database, query.format(role))] for kind, role in roles.items()}
+
+    environment = {"DATABASE_URL": empty_database}
+    old = checkout_release(PREVIOUS_RELEASE, tmp_path / "old", environment)
+    assert old.call("migrate", "up").code == 0
+    assert old.call("migrate", "grants", *(f"--{kind}={roles[kind]}" for kind in (*KINDS, "keys"))).code == 0
+    execute(empty_database, f"GRANT ALL ON ALL TABLES IN SCHEMA public TO {roles['custom']}")
+
+    new = Program(tmp_path, environment)
+    assert new.call("migrate", "up", "--no-refill").code == 0
+    assert functions_by_kind() == {
+        "writer": ["awaited_confirmation", "notice_history"],
+        "projector": ["awaited_confirmation", "is_erased", "notice_history"],
+        "reader": ["awaited_confirmation"],
+        "broker": ["awaited_confirmation"],
+        "keys": ["awaited_confirmation"],
+        "custom": ["awaited_confirmation", "is_erased", "notice_history"],
+        "second reader": [],  # it has no privileges
+    }
+    assert new.call("migrate", "revoke", roles["custom"]).code == 0
+    assert functions_by_kind()["custom"] == []
+
+
 @pytest.mark.parametrize("has_key_access", [True, False])
 def test_a_writer_neither_gains_nor_loses_access_to_the_keys(empty_database, roles, tmp_path, has_key_access):
     program = Program(tmp_path, {"DATABASE_URL": empty_database})
