@@ -18,6 +18,16 @@ def waiting(sign: str, *, is_recovered: bool) -> Finding:
     return Finding.fail("restore", f"no process can use the database: {gate.describe(sign)}", fix=fix)
 
 
+def hidden_timeline() -> Finding:
+    """Warn in advance that a restore can pass unnoticed on this server."""
+    why = "this server hides its timeline, so Orderwright can miss a restore and then ship or charge orders again"
+    fix = (
+        "stop all processes and clients before you restore, and start them only after `orderwright recover` "
+        "(docs/operations/managed-postgres.md#restore)"
+    )
+    return Finding.warn("restore detection", why, fix=fix)
+
+
 def recent(restore: Restore | None, now: datetime) -> Iterator[Finding]:
     """Report a recent new timeline that no operator has handled."""
     if restore and not restore.confirmed and now - restore.at <= REMINDER_PERIOD:

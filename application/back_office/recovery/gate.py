@@ -5,28 +5,32 @@ stores that evidence in `restores.waits_because`, and `orderwright resume` clear
 new connection, and every pooled one that has been idle. Processes and clients treat that as an outage, so they need no
 check of their own. Only a process with `operator_access` can connect.
 
-Evidence. A false alarm stops a healthy shop, so a database stays open if its evidence has an ordinary explanation.
+Evidence. A false alarm stops a healthy shop, so a database stays open if its evidence has an ordinary explanation. A new
+timeline is a restore if a recovery target is set, or if its server started *late*: over ten minutes after
+`last_sign_of_life()`. An idle process keeps that sign fresh, and neither a clean stop nor a migration erases it.
 
 | Event | Evidence | State |
 |---|---|---|
 | Dump or logical move | The table `events` has a new object ID, or a new server has written all rows | Waiting |
 | Copy from a template, or Neon branch | The database has a new object ID or `neon.timeline_id` | Waiting |
-| Point-in-time recovery | New timeline with a recovery target | Waiting |
-| Base backup | New timeline with `restore_command`; the server started over ten minutes after the last commit | Waiting |
-| Failover, or start in standby mode | Any other new timeline | Open |
+| Point-in-time recovery | New or hidden timeline with a recovery target | Waiting |
+| Base backup, or a recovery whose settings were removed | New timeline on a server that started late | Waiting |
+| Promotion after all processes were down for over ten minutes | The same, if its server started after that | Waiting |
+| Any other failover, switchover or start in standby mode | New timeline on a server that did not start late | Open |
 | `pg_upgrade` | New server whose rows are older than their table | Open |
 | Restart, crash, idle time, `VACUUM FULL`, replay | None | Open |
 | Copy of a template that no process has used | None | Open |
 
-The one known false alarm is a failover in a cluster with an archive, if the promoted server started over ten minutes
-after the last commit.
+The promotion is the one known false alarm. A timeline counts as new until a process records it, so the server's start
+can also follow the promotion.
 
 What the gate cannot see:
 
-- A disk snapshot or a copied data directory looks like a restart. A worker therefore looks up each call first if the
-  order is older than both the server's start and the providers' idempotency keys.
-- A base backup looks like a failover if it is under ten minutes old, or if `restore_command` is removed before the
-  first connection. Workers then compare every open order with the providers.
+- A disk snapshot or a copied data directory looks like a restart. So does a restore without a recovery target on a
+  server that hides its timeline, of which `doctor` warns. A worker therefore looks up each call first if the order is
+  older than both the server's start and the providers' idempotency keys.
+- A restore without a recovery target looks like a failover if its data is under ten minutes old. So does the promotion
+  of a standby that has lagged. Workers then compare every open order with the providers.
 - A connection is not checked again while it is in constant use and none of its statements misses a table.
 
 Event positions jump after every restore and failover, so that a reader's stored position hides no new event.

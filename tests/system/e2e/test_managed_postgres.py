@@ -42,8 +42,9 @@ def install_and_submit(program):
 
 def test_installation_without_a_readable_wal_position(empty_database, tmp_path):
     execute(empty_database, HIDE_WAL_POSITION)
-    install_and_submit(Program(tmp_path, {"DATABASE_URL": empty_database}))
+    install_and_submit(program := Program(tmp_path, {"DATABASE_URL": empty_database}))
     assert execute(empty_database, "SELECT notice_history()") == (False,)
+    assert problems(program)["restore detection"]["state"] == "warn"
 
 
 def test_database_with_the_released_migration_0010_gets_the_corrected_function(empty_database, tmp_path):
