@@ -217,7 +217,7 @@ def replay(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option(
             "--changed",
-            help="rebuild only the custom projections that are new, or whose `version` or source file has changed",
+            help="rebuild only the custom projections that are new, or whose `version` or source code has changed",
         ),
     ] = False,
     dry_run: Annotated[
@@ -244,8 +244,8 @@ def replay(  # noqa: PLR0913 - one parameter per option
     """Rebuild read models from the event log in new tables, and switch queries to those tables when they are ready.
 
     Readers see no change until the switch. A replay repeats no side effects, such as payments or emails. An
-    interrupted replay resumes where it stopped, unless the projection's source file has changed. If only a module that
-    it imports has changed, pass --restart. After a custom projection has failed, its replay starts over.
+    interrupted replay resumes where it stopped, unless the projection's source code has changed. If only a library or a
+    data file has changed, pass --restart. After a custom projection has failed, its replay starts over.
 
     To run failed jobs again, use `dlq retry`.
     """
@@ -323,7 +323,7 @@ def _run_replay(
         if outcome.resumed_from and resume == "if_possible" and name in projections.configured_names():
             cli.echo(
                 f"projection {name} resumed an earlier replay at position {outcome.resumed_from}. If you have since "
-                f"changed a module that it imports, run `orderwright replay {name} --restart`"
+                f"changed a library or a data file that it uses, run `orderwright replay {name} --restart`"
             )
         if outcome.reason:
             cli.echo(outcome.traceback or outcome.reason)
@@ -336,7 +336,7 @@ def _run_replay(
             )
         if not outcome.reason and name not in new_or_changed and name in projections.configured_names():
             cli.echo(
-                f"warning: {name} is still version {outcome.version}. If you changed only a module that it imports, a "
+                f"warning: {name} is still version {outcome.version}. If you changed only a library or a data file, a "
                 "running projector still uses the old code and may write wrong rows. In that case, increase the "
                 f"projection's `version`, run `orderwright replay {name}` again, and restart the projector"
             )

@@ -1,8 +1,9 @@
-"""A custom projection whose source file changes although its `version` does not."""
+"""A custom projection whose source code changes although its `version` does not."""
 
 import sys
 from contextlib import closing
-from importlib import import_module
+from hashlib import sha256
+from importlib import import_module, invalidate_caches
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ from orderwright import Projection, events
 from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
-from orderwright.infrastructure.postgres.projections.versions import of_code
+from orderwright.infrastructure.postgres.projections.versions import _custom_fingerprint, of_code
 from orderwright.testing import make_event
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import store_events
@@ -92,3 +93,91 @@ def test_a_projector_with_the_new_code_runs_before_and_after_the_replay(database
             assert projector.advance().stopped == []
             replay(PostgresRebuild(database, [code("new")]))
     assert units(database) == {"cup": 10, "mug": 10}
+
+
+PACKAGE = {
+    "reports/__init__.py": "",
+    "reports/receipts.py": "from .units import FACTOR\nimport reports_library\n" + SOURCE,
+    "reports/units.py": "from reports_base import FACTOR\ndef later():\n    from .lazy.nested import rates, missing",
+    "reports/lazy/nested/rates.py": "import reports.receipts, reports.broken, not_installed\nfrom ..... import beyond",
+    "reports/broken.py": "not Python at all",
+    "reports/unused.py": "",
+    "reports_base.py": "FACTOR = 1",
+    "site-packages/reports_library.py": "",
+}
+
+
+@pytest.fixture
+def deploy(tmp_path, monkeypatch):
+    """Return a function that writes `PACKAGE` with changes, and loads its projection as a new process would."""
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+
+    def unload():
+        _custom_fingerprint.cache_clear()
+        for name in [name for name in sys.modules if name.startswith("reports")]:
+            del sys.modules[name]
+
+    def load(changes=(), *, is_installed=False):
+        for name, source in (PACKAGE | dict(changes)).items():
+            file = tmp_path / ("site-packages" if is_installed and name.startswith("reports/") else "") / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(source)
+        unload()
+        invalidate_caches()
+        return import_module("reports.receipts").Receipts()
+
+    yield load
+    unload()
+
+
+@pytest.mark.parametrize("is_installed", [False, True])
+def test_the_fingerprint_covers_the_imported_modules_of_the_shop_and_no_others(deploy, is_installed):
+    before = of_code(deploy(is_installed=is_installed))
+    edits = {name: {name: f"{source}\n# edited"} for name, source in PACKAGE.items()}
+    ignored = {name for name, edit in edits.items() if of_code(deploy(edit, is_installed=is_installed)) == before}
+    assert ignored == {"reports/unused.py", "site-packages/reports_library.py"}
+
+
+def test_the_fingerprint_imports_nothing_and_ignores_what_the_process_has_imported(deploy):
+    before = of_code(deploy())
+    assert "reports.lazy" not in sys.modules
+    model = deploy()
+    import_module("reports.unused")
+    import_module("reports.lazy.nested")
+    assert of_code(model) == before
+
+
+def test_a_changed_helper_rebuilds_the_tables_and_stops_the_old_projector(database, deploy):
+    receive(database, "cup")
+    old = deploy()
+    replay(PostgresRebuild(database, [old]))
+    with closing(PostgresProjector(database, [old])) as projector:
+        receive(database, "mug")
+        projector.advance()
+        new = deploy({"reports_base.py": "FACTOR = 10"})
+        assert list(Projections(database, direct=database, paths=["reports.receipts:Receipts"]).changed()) == [new.name]
+        replay(PostgresRebuild(database, [new]))
+        receive(database, "jug")
+        assert [stopped.name for stopped in projector.advance().stopped] == ["receipts"]
+    catch_up(database, models=[new])
+    assert units(database) == {"cup": 10, "mug": 10, "jug": 10}
+
+
+def test_a_fingerprint_of_the_source_file_alone_stops_no_projector(database, deploy, code):
+    """Release 0.12.0 stored such fingerprints. They still match if the projection imports no module of the shop."""
+
+    def of_file(model):
+        return "shop:" + sha256(Path(sys.modules[model.__module__].__file__).read_bytes()).hexdigest()
+
+    assert of_code(code("old")).fingerprint == of_file(code("old"))
+    model = deploy()
+    replay(PostgresRebuild(database, [model]))
+    execute(database, f"UPDATE projection_versions SET fingerprint = '{of_file(model)}'")
+    with closing(PostgresProjector(database, [model])) as projector:
+        for sku in ("cup", "mug"):
+            receive(database, sku)
+            assert projector.advance().stopped == []
+            replay(PostgresRebuild(database, [model]))
+    assert units(database) == {"cup": 1, "mug": 1}
