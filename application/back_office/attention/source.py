@@ -67,6 +67,7 @@ class SourceContext:
     store: EventReader
     breakers: Callable[[], BreakerControl]
     lagging_shops: Callable[[], Sequence[ShopHealth]]
+    configured_shops: frozenset[str]
     stall: Callable[[], Stall | None]  # why stock allocation has stalled, if it has
     blocked_steps: Callable[[], Mapping[Step, Sequence[str]]]  # the names that each step's workers lack
     now: Callable[[], datetime]

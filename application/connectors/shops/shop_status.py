@@ -28,8 +28,8 @@ class ShopStatus(NamedTuple):
 
 
 def lagging_shops(settings: Mapping[str, ShopSettings], health: Sequence[ShopHealth]) -> list[ShopHealth]:
-    """Return the configured shops whose last read is so old that their orders may have changed unnoticed."""
-    return [shop for shop in health if shop.name in settings and _is_behind(settings[shop.name], shop)]
+    """Return the connected shops whose last read is so old that their orders may have changed unnoticed."""
+    return [shop for shop in health if _is_behind(settings.get(shop.name), shop)]
 
 
 def statuses(
@@ -81,8 +81,10 @@ def _problems(
         yield problem, check if health.stock_error else _CHECK_PROCESS
 
 
-def _is_behind(settings: ShopSettings, health: ShopHealth) -> bool:
-    return health.lag_s > MISSED_INTERVALS * settings.poll_s + PASS_S
+def _is_behind(settings: ShopSettings | None, health: ShopHealth) -> bool:
+    """A shop without settings gets the default interval, because another process may still read it."""
+    poll_s: float = settings.poll_s if settings else ShopSettings.model_fields["poll_s"].default
+    return health.lag_s > MISSED_INTERVALS * poll_s + PASS_S
 
 
 def _stock_problem(settings: ShopSettings, health: ShopHealth, now: datetime) -> str:

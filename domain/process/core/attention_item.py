@@ -88,6 +88,7 @@ class ActionName(StrEnum):
     END_BREAKER_OVERRIDE = auto()
     CHECK_SHOP = auto()
     SYNC_SHOP = auto()
+    DISCONNECT_SHOP = auto()
     OPEN_IN_SHOP = auto()
     IMPORT_SHOP_ORDER = auto()
     IGNORE_SHOP_ORDER = auto()
@@ -390,6 +391,7 @@ _COMMANDS = {
     ActionName.END_BREAKER_OVERRIDE: "breakers auto {service} --reason ...",
     ActionName.CHECK_SHOP: "shops check {service}",
     ActionName.SYNC_SHOP: "shops sync {service}",
+    ActionName.DISCONNECT_SHOP: "shops disconnect {service}",
     ActionName.OPEN_IN_SHOP: "orders show {order}",
     ActionName.IMPORT_SHOP_ORDER: "shops import {service} {item}",
     ActionName.IGNORE_SHOP_ORDER: "shops ignore {service} {item}",

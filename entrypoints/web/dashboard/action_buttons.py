@@ -322,6 +322,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.END_BREAKER_OVERRIDE: _VIEW_PIPELINE,
     ActionName.CHECK_SHOP: _VIEW_PIPELINE,
     ActionName.SYNC_SHOP: _VIEW_PIPELINE,
+    ActionName.DISCONNECT_SHOP: _VIEW_PIPELINE,
     ActionName.OPEN_IN_SHOP: ("open_in_shop", "Open in the shop", "order"),
     ActionName.IMPORT_SHOP_ORDER: ("import_shop_order_form", "Import", "shop_order"),
     ActionName.IGNORE_SHOP_ORDER: ("ignore_shop_order_form", "Ignore", "shop_order"),

@@ -9,6 +9,11 @@ from orderwright.domain.process.core.attention_item import ActionName, Kind
 from orderwright.domain.text import values_of
 from orderwright.entrypoints.web.dashboard.views import RequestContext
 
+_SHOP_LAG_REQUESTS = {
+    ActionName.SYNC_SHOP: "If this lasts, ask an administrator to check it.",
+    ActionName.DISCONNECT_SHOP: "Ask an administrator to restore the shop's settings, or to disconnect it.",
+}
+
 
 def for_staff(item: AttentionItem) -> AttentionItem:
     """Replace the diagnosis of a system fault, which names processes and errors. The Pipeline page has those."""
@@ -17,9 +22,8 @@ def for_staff(item: AttentionItem) -> AttentionItem:
         return replace(item, problem="Orderwright has stopped assigning stock to orders", action=advice)
     if item.kind is not Kind.BREAKER:
         return item
-    if item.actions[0].name is ActionName.SYNC_SHOP:
-        advice = "Check each order in the shop before you ship it. If this lasts, ask an administrator to check it."
-        return replace(item, action=advice)
+    if request := _SHOP_LAG_REQUESTS.get(item.actions[0].name):
+        return replace(item, action=f"Check each order in the shop before you ship it. {request}")
     service = describe_service(item.key).replace("warehouse:", "the warehouse ")
     if item.actions[0].name is ActionName.END_BREAKER_OVERRIDE:
         problem = f"Requests to {service} are paused or allowed manually"

@@ -6,6 +6,7 @@ from datetime import timedelta
 from orderwright.application.back_office.attention.source import AttentionItem, Source
 from orderwright.application.pipeline.breakers.model import State
 from orderwright.application.pipeline.breakers.operator_actions import BreakerControl, BreakerView
+from orderwright.application.pipeline.ports.shop_store import ShopHealth
 from orderwright.application.pipeline.projections.attention_rows import PageRequest
 from orderwright.application.pipeline.queries.display_formatting import describe_service, format_duration
 from orderwright.domain.event_summary_formatting import format_count
@@ -26,8 +27,13 @@ class Breakers(Source):
 
     def page(self, _request: PageRequest) -> list[AttentionItem]:
         breakers = self.context.breakers()
-        items = [*_breaker_items(breakers), *_outage_items(breakers)]
-        return [*items, *self._lag_items(listed={item.key for item in items})]
+        items = {item.key: item for item in (*_breaker_items(breakers), *_outage_items(breakers))}
+        for shop in self.context.lagging_shops():
+            item = self._lag_item(shop)
+            # A breaker's item names the cause of the lag, unless the shop has left the settings.
+            if item.key not in items or shop.name not in self.context.configured_shops:
+                items[item.key] = item
+        return list(items.values())
 
     def counts(self) -> Mapping[Kind, int]:
         breakers = self.context.breakers()
@@ -35,24 +41,27 @@ class Breakers(Source):
         lagging = {f"shop:{shop.name}" for shop in self.context.lagging_shops()}
         return {Kind.BREAKER: len(tripped | lagging) + len(breakers.outages())}
 
-    def _lag_items(self, *, listed: set[str]) -> Iterator[AttentionItem]:
-        """Yield an item for each lagging shop. It has the key of the breaker's item, and outlasts that item."""
-        for shop in self.context.lagging_shops():
-            key = f"shop:{shop.name}"
-            if key in listed:
-                continue
-            sync = Action(ActionName.SYNC_SHOP, service=shop.name)
-            age = f"last read {format_duration(shop.lag_s)} ago"
-            yield AttentionItem(
-                kind=Kind.BREAKER,
-                key=key,
-                problem=f"The shop {shop.name} was {age}, so its orders may be out of date",
-                action="Check that the shop responds, and that the process shop-sync is running.",
-                actions=(sync,),
-                command=sync.command,
-                since=self.context.now() - timedelta(seconds=shop.lag_s),
-                detail=f"closed, but the shop was {age}",
-            )
+    def _lag_item(self, shop: ShopHealth) -> AttentionItem:
+        """Describe a lagging shop. Its item has the key of the breaker's item, and outlasts that item."""
+        age = f"last read {format_duration(shop.lag_s)} ago"
+        if shop.name in self.context.configured_shops:
+            remedy = Action(ActionName.SYNC_SHOP, service=shop.name)
+            advice = "Check that the shop responds, and that the process shop-sync is running."
+            detail = f"closed, but the shop was {age}"
+        else:
+            remedy = Action(ActionName.DISCONNECT_SHOP, service=shop.name)
+            advice = "Add the shop to the `shops` setting again, or disconnect it if you have removed it for good."
+            detail = f"the shop is not in the `shops` setting, and was {age}"
+        return AttentionItem(
+            kind=Kind.BREAKER,
+            key=f"shop:{shop.name}",
+            problem=f"The shop {shop.name} was {age}, so its orders may be out of date",
+            action=advice,
+            actions=(remedy,),
+            command=remedy.command,
+            since=self.context.now() - timedelta(seconds=shop.lag_s),
+            detail=detail,
+        )
 
 
 def _outage_items(breakers: BreakerControl) -> Iterator[AttentionItem]:

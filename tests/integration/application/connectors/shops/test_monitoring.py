@@ -3,6 +3,7 @@
 import json
 import re
 from io import BytesIO
+from types import SimpleNamespace
 
 import pytest
 from typer.testing import CliRunner
@@ -11,6 +12,7 @@ from werkzeug.test import Client
 from orderwright.application.pipeline.breakers.model import State
 from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import BreakerOpen, OrderwrightError
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks, health_scanner
 from orderwright.entrypoints.bootstrap.web import metrics_application
@@ -160,11 +162,30 @@ def test_a_shop_has_one_item_for_as_long_as_its_last_read_is_old(connect):
     assert shop.runtime.queries.attention.counts() == {"breaker": 1}
 
 
-def test_without_a_configured_shop_the_pages_do_not_query_the_lag(connect, monkeypatch):
-    shop = connect()
-    monkeypatch.delattr(type(shop.connector.store), "health")
-    with Runtime(load({"database_url": shop.url, "broker_url": "memory://"})[0]) as without_shop:
-        assert without_shop.queries.lagging_shops() == []
+@pytest.mark.parametrize("is_breaker_open", [False, True])
+def test_a_shop_that_is_removed_from_the_settings_lags_until_it_is_disconnected(connect, is_breaker_open):
+    shop = connect(settings=STAFF | {"carrier_service": "manual"})
+    order = shop.id(shop.order())
+    settings = shop.runtime.settings.model_copy(update={"shops": {}})
+    environment = {"DATABASE_URL": shop.url}
+    with Runtime(settings) as runtime:
+        removed = SimpleNamespace(runtime=runtime)
+        assert runtime.queries.attention.counts() == {}  # another process may have the setting, and read the shop
+
+        shop.sql("UPDATE shops SET listed_at = listed_at - interval '2 hours'")
+        if is_breaker_open:
+            control = shop.runtime.breakers.control()
+            control.force("shop:main", State.OPEN, duration=None, who="operator", why="closed down")
+        assert all("the shop main was last read 2 h" in text for text in shipping_pages(removed, order))
+        assert "the shop main was last read 2 h" in CliRunner().invoke(app, "parcels list", env=environment).stderr
+        (item,) = runtime.queries.attention.page(Kind.BREAKER).items
+        assert (item.key, item.command) == ("shop:main", "orderwright shops disconnect main")
+        assert runtime.queries.attention.counts() == {"breaker": 1}
+        assert "or to disconnect it" in page(removed, "/attention")
+        assert item.command in select_alerts(health_checks(runtime).data["attention"]())["breaker shop:main"].fix
+
+        assert CliRunner().invoke(app, "shops disconnect main", env=environment).exit_code == 0
+        assert runtime.queries.attention.page(Kind.BREAKER).items == []
 
 
 def test_a_webhook_that_the_shop_has_disabled_raises_an_alert(connect):
