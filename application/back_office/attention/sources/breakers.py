@@ -50,8 +50,8 @@ class Breakers(Source):
             detail = f"closed, but the shop was {age}"
         else:
             remedy = Action(ActionName.DISCONNECT_SHOP, service=shop.name)
-            advice = "Add the shop to the `shops` setting again, or disconnect it if you have removed it for good."
-            detail = f"the shop is not in the `shops` setting, and was {age}"
+            advice = "Add the shop to the settings again, or disconnect it if you no longer use it."
+            detail = f"the shop is not in the settings, and was {age}"
         return AttentionItem(
             kind=Kind.BREAKER,
             key=f"shop:{shop.name}",
