@@ -44,6 +44,7 @@ class Limits:
     """Timeouts of services that are slow even when healthy. They replace `slow_s` and `permit_s`."""
     release_factor: float = 1.25
     release_floor: float = 2.0
+    slowdown_factor: float = 0.7
     least_factor: float = 0.25
     burst_s: float = 0.15
     idle_s: float = 0.1
@@ -76,11 +77,14 @@ class Breaker:
     - `version`: the row version for compare-and-set. The state machine never changes it.
     - `since`, `why`: when and why the current state was entered.
     - `troubled_since`: when the breaker last left the closed state.
+    - `opened_at`: when it last stopped the calls. A failed probe does not change this.
     - `openings`: how often it has opened since the last successful probe.
     - `failed`: the failed probes of this half-open phase.
     - `spare_permits`: how many more jobs may pass on their turn in this outage.
     - `normal_rate`: calls per second while closed, or 0 if unknown.
     - `release_rate`, `tokens`: the token bucket that limits calls during recovery.
+    - `steady_until`: when that rate begins to double.
+    - `used_rate`: a moving average of the tokens that workers use per second. The allowed rate can be far higher.
     """
 
     dependency: str
@@ -92,6 +96,7 @@ class Breaker:
     forced_until: datetime | None = None
     failure_rate: float = 0.0
     troubled_since: datetime = NEVER
+    opened_at: datetime = NEVER
     openings: int = 0
     probe_at: datetime = NEVER
     hold_until: datetime = NEVER
@@ -101,6 +106,7 @@ class Breaker:
     spare_permits: int = 0
     normal_rate: float = 0.0
     release_rate: float = 0.0
+    used_rate: float = 0.0
     steady_until: datetime = NEVER
     tokens: float = 0.0
     tokens_at: datetime = NEVER

@@ -10,6 +10,7 @@ four processes.
 
 from dataclasses import replace
 from datetime import datetime, timedelta
+from math import exp
 from typing import assert_never
 
 from orderwright.application.pipeline.breakers import model
@@ -33,6 +34,8 @@ def apply(breaker: Breaker, event: model.Input, now: datetime, limits: Limits) -
     - A process renews its permits during long calls, so those of a stopped process expire within `PERMIT_LEASE`.
     - Recovery runs slightly above the normal call rate. If it takes much longer than the outage explains, that rate was
       measured during low traffic, so it doubles periodically. Too many failures reopen the breaker.
+    - An interrupted recovery resumes below the rate that the workers had reached, but not below its first rate. Only
+      the time for which the breaker was open prolongs it.
     - Rate limiting by the service moves a closed breaker to recovering.
     - A pause that the service requests (Retry-After) applies in every state. A single rate-limit response may concern
       only one request, so it pauses other calls only briefly.
@@ -49,7 +52,7 @@ def _dispatch(breaker: Breaker, event: model.Input, now: datetime, limits: Limit
         case model.RequestGrants():
             return _request_grants(breaker, event, now, limits)
         case model.ReturnGrants():
-            return _return_grants(breaker, event), ()
+            return _return_grants(breaker, event, limits), ()
         case model.RenewPermits():
             return _renew_permits(breaker, event, now), ()
         case model.ProbeFinished():
@@ -61,7 +64,7 @@ def _dispatch(breaker: Breaker, event: model.Input, now: datetime, limits: Limit
         case model.BacklogMeasured():
             return _check_backlog(breaker, event, now, limits)
         case model.Force():
-            return _force(breaker, event, now)
+            return _force(breaker, event, now, limits)
         case _:
             assert_never(event)
 
@@ -76,11 +79,20 @@ def expire_override(breaker: Breaker, now: datetime) -> StateAndOutputs:
 def _trip(breaker: Breaker, event: model.Trip, now: datetime, limits: Limits) -> StateAndOutputs:
     if breaker.forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
         return breaker, ()
-    updated = replace(breaker, failure_rate=event.failure_rate)
+    updated = replace(_stop_calls(breaker, now, limits), failure_rate=event.failure_rate)
     if breaker.state is State.CLOSED:
         spare = 0 if breaker.dependency in limits.replaying_services else limits.spare_permits
         updated = replace(updated, troubled_since=now, normal_rate=event.normal_rate, spare_permits=spare)
     return _open(updated, event.why, event.jitter, now, limits)
+
+
+def _stop_calls(breaker: Breaker, now: datetime, limits: Limits) -> Breaker:
+    """Begin an outage. The rate may have caused it, so each interruption of a recovery lowers the rate to resume at."""
+    if breaker.state is State.CLOSED:
+        return replace(breaker, opened_at=now, used_rate=0.0, steady_until=now)
+    if breaker.state is State.RECOVERING:
+        return replace(breaker, opened_at=now, used_rate=breaker.used_rate * limits.slowdown_factor)
+    return breaker
 
 
 def _open(breaker: Breaker, why: str, jitter: float, now: datetime, limits: Limits) -> StateAndOutputs:
@@ -157,15 +169,18 @@ def _issue_tokens(breaker: Breaker, requested: int, now: datetime, limits: Limit
     count = min(requested, int(available))
     if count <= 0:
         return breaker, ()
-    after = replace(breaker, tokens=available - count, tokens_at=breaker.tokens_at if elapsed_s == 0 else now)
+    used_rate = breaker.used_rate * exp(-elapsed_s / limits.doubling_s) + count / limits.doubling_s
+    tokens_at = breaker.tokens_at if elapsed_s == 0 else now
+    after = replace(breaker, tokens=available - count, tokens_at=tokens_at, used_rate=used_rate)
     return after, (model.Granted(count=count),)
 
 
-def _return_grants(breaker: Breaker, event: model.ReturnGrants) -> Breaker:
+def _return_grants(breaker: Breaker, event: model.ReturnGrants, limits: Limits) -> Breaker:
     if breaker.state is State.HALF_OPEN and event.permits:
         return replace(breaker, permits=tuple(permit for permit in breaker.permits if permit.id not in event.permits))
     if breaker.state is State.RECOVERING and event.tokens > 0:
-        return replace(breaker, tokens=breaker.tokens + event.tokens)
+        used_rate = breaker.used_rate - event.tokens / limits.doubling_s
+        return replace(breaker, tokens=breaker.tokens + event.tokens, used_rate=used_rate)
     return breaker
 
 
@@ -196,8 +211,9 @@ def _reopen_after_probes(breaker: Breaker, jitter: float, now: datetime, limits:
 def _recover(breaker: Breaker, why: str, now: datetime, limits: Limits) -> StateAndOutputs:
     """Start recovery. At 1.25 times the normal rate, clearing the backlog takes four times as long as the outage."""
     rate_is_known = breaker.normal_rate > 0
-    steady = (now - breaker.troubled_since) * limits.recovery_time_factor if rate_is_known else timedelta(0)
-    rate = max(limits.release_floor, breaker.normal_rate * limits.release_factor)
+    unfinished = max(timedelta(0), breaker.steady_until - breaker.opened_at)
+    steady = unfinished + (now - breaker.opened_at) * limits.recovery_time_factor if rate_is_known else timedelta(0)
+    rate = max(limits.release_floor, breaker.normal_rate * limits.release_factor, breaker.used_rate)
     return _transition(State.RECOVERING, _with_rate(breaker, rate, now, steady), now, why)
 
 
@@ -218,10 +234,11 @@ def _pause(breaker: Breaker, event: model.Pause, now: datetime, limits: Limits) 
         steady = pause * limits.recovery_time_factor if breaker.normal_rate > 0 else timedelta(0)
         return _with_rate(paused, breaker.release_rate, paused.hold_until, steady), ()
     if breaker.state is State.RECOVERING:
-        lower = max(limits.release_floor, breaker.normal_rate * limits.least_factor, breaker.rate(now, limits) * 0.7)
+        least = max(limits.release_floor, breaker.normal_rate * limits.least_factor)
+        lower = max(least, breaker.rate(now, limits) * limits.slowdown_factor)
         return _with_rate(paused, lower, paused.hold_until, pause * limits.recovery_time_factor), ()
     rate_is_known = event.normal_rate > 0
-    updated = replace(paused, troubled_since=now, normal_rate=event.normal_rate)
+    updated = replace(paused, troubled_since=now, normal_rate=event.normal_rate, used_rate=0.0)
     slower = _with_rate(
         updated,
         max(limits.release_floor, event.normal_rate),
@@ -249,13 +266,13 @@ def _check_backlog(breaker: Breaker, event: model.BacklogMeasured, now: datetime
     return _transition(State.CLOSED, replace(breaker, spare_permits=0), now, "the backlog is empty")
 
 
-def _force(breaker: Breaker, event: model.Force, now: datetime) -> StateAndOutputs:
+def _force(breaker: Breaker, event: model.Force, now: datetime, limits: Limits) -> StateAndOutputs:
     if event.to is None:
         return _resume_automatic(breaker, now, who=event.who, why=event.why)
     if breaker.state is State.CLOSED:
         breaker = replace(breaker, troubled_since=now, normal_rate=event.normal_rate)
     if event.to is State.OPEN:
-        breaker = replace(breaker, probe_at=now)
+        breaker = replace(_stop_calls(breaker, now, limits), probe_at=now)
     forced = replace(breaker, forced=True, forced_until=event.until, hold_until=NEVER, openings=0, spare_permits=0)
     return _transition(event.to, forced, now, event.why, event.who)
 

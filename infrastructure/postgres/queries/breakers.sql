@@ -3,7 +3,7 @@
 -- name: read
 -- Returns the database time even if there are no breakers.
 SELECT t.at, b.dependency, b.version, b.state, b.since, b.why, b.forced, b.forced_until, b.failure_rate,
-    b.troubled_since, b.openings,
+    b.troubled_since, b.opened_at, b.openings, b.used_rate,
     b.probe_at, b.hold_until, b.issued, b.spare_permits, b.failed, b.normal_rate, b.release_rate, b.steady_until,
     b.tokens, b.tokens_at,
     b.permit_ids, b.permit_holders, b.permit_expiries
@@ -13,13 +13,13 @@ LEFT JOIN breakers b ON true
 -- name: insert
 INSERT INTO breakers (
     dependency, version, state, since, why, forced, forced_until, failure_rate, troubled_since, openings, probe_at,
-        hold_until,
+    hold_until, opened_at, used_rate,
     issued, spare_permits, failed, normal_rate, release_rate, steady_until, tokens, tokens_at,
     permit_ids, permit_holders, permit_expiries)
 VALUES (
     %(dependency)s, 1, %(state)s, %(since)s, %(why)s, %(forced)s, %(forced_until)s, %(failure_rate)s,
-    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(issued)s, %(spare_permits)s, %(failed)s,
-        %(normal_rate)s,
+    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(opened_at)s, %(used_rate)s,
+    %(issued)s, %(spare_permits)s, %(failed)s, %(normal_rate)s,
     %(release_rate)s, %(steady_until)s, %(tokens)s, %(tokens_at)s,
     %(permit_ids)s::bigint[], %(permit_holders)s::text[], %(permit_expiries)s::timestamptz[])
 ON CONFLICT DO NOTHING
@@ -30,6 +30,7 @@ SET version = b.version + 1, state = %(state)s, since = %(since)s, why = %(why)s
     forced_until = %(forced_until)s, failure_rate = %(failure_rate)s, troubled_since = %(troubled_since)s,
     openings = %(openings)s, probe_at = %(probe_at)s, hold_until = %(hold_until)s, issued = %(issued)s,
     spare_permits = %(spare_permits)s, failed = %(failed)s, normal_rate = %(normal_rate)s, release_rate = %(release_rate)s,
+    opened_at = %(opened_at)s, used_rate = %(used_rate)s,
     steady_until = %(steady_until)s, tokens = %(tokens)s, tokens_at = %(tokens_at)s,
     permit_ids = %(permit_ids)s::bigint[], permit_holders = %(permit_holders)s::text[],
     permit_expiries = %(permit_expiries)s::timestamptz[]

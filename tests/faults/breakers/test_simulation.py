@@ -172,3 +172,19 @@ def test_an_outage_of_stripe_reaches_few_payments():
     shop.world.failure_rate = 1.0
     shop.submit(["good"] * 100, every_s=0.5)
     assert len(shop.world.calls_by_order) <= 30
+
+
+@pytest.mark.night
+def test_a_second_outage_does_not_send_a_large_backlog_back_to_the_rate_of_a_quiet_hour():
+    shop = Installation("built-in", Random(1))
+    shop.submit(["good"] * 10, every_s=1)
+    shop.world.error = Unavailable("connection refused")
+    orders = shop.submit(["good"] * 500, every_s=0)
+    for outage_s, healthy_s in ((4, 65), (6, 0)):
+        shop.world.failure_rate = 1.0
+        shop.run(outage_s)
+        assert shop.state() in {"open", "half_open"}
+        shop.world.failure_rate = 0.0
+        shop.run(healthy_s)
+    shop.run(90, until=lambda: set(orders) <= shop.world.served_at.keys())
+    assert set(orders) <= shop.world.served_at.keys()

@@ -276,3 +276,56 @@ def test_setting_clock_back_does_not_block_calls(back_s: float) -> None:
     assert granted(OPEN, 10, -back_s) == LIMITS.permits
     assert granted(HALF_OPEN, 10, -back_s) == LIMITS.permits
     assert granted(recovering(100.0), 10, -back_s) > 0
+
+
+def outage(breaker: Breaker, start: float, end: float) -> Breaker:
+    """Open the breaker of a service whose normal rate is 3, and let a probe succeed at `end`."""
+    half_open = after(breaker, (start, replace(TRIP, normal_rate=3.0)), (end, RequestGrants(count=1, holder="w")))
+    return after(half_open, (end, probed(half_open.permits[0].id, succeeded=True)))
+
+
+def drain(breaker: Breaker, start: int, end: int) -> Breaker:
+    """Work on a backlog with workers that can make 100 calls per second, and that return their other grants."""
+    for tick in range(start * 10 + 1, end * 10 + 1):
+        breaker, outputs = apply(breaker, RequestGrants(count=30, holder="w"), later(tick / 10), LIMITS)
+        count = sum(output.count for output in outputs if isinstance(output, Granted))
+        breaker = after(breaker, (tick / 10, ReturnGrants(tokens=count - 10)))
+    return breaker
+
+
+def test_the_healthy_time_between_outages_does_not_prolong_the_recovery() -> None:
+    second = outage(drain(outage(CLOSED, 0, 4), 4, 210), 210, 216)
+    third = outage(drain(second, 216, 378), 378, 384)
+    assert (second.steady_until, third.steady_until) == (later(216 + 30), later(384 + 30))
+
+
+def test_two_outages_in_a_row_recover_like_one_of_their_total_length() -> None:
+    assert outage(outage(CLOSED, 0, 4), 4, 10).steady_until == outage(CLOSED, 0, 10).steady_until == later(10 + 50)
+
+
+@pytest.mark.parametrize("interruption", [TRIP, Force(to=State.OPEN, until=later(211), who="ann", why="maintenance")])
+def test_a_recovery_resumes_near_the_rate_that_the_workers_reached(interruption: Trip | Force) -> None:
+    draining = drain(outage(CLOSED, 0, 4), 4, 210)
+    assert draining.rate(later(210), LIMITS) > 2000
+    assert outage(after(draining, (210, interruption)), 210, 216).release_rate == pytest.approx(70, rel=0.02)
+
+
+def test_each_failed_recovery_lowers_the_rate_until_it_is_that_of_a_first_recovery() -> None:
+    breaker = drain(outage(CLOSED, 0, 4), 4, 210)
+    rates = []
+    for start in range(210, 250, 4):
+        breaker = drain(outage(breaker, start, start + 3), start + 3, start + 4)
+        rates.append(breaker.release_rate)
+    assert rates == pytest.approx([max(3.75, 100 * 0.7**number) for number in range(1, 11)], rel=0.05)
+
+
+def test_a_rate_that_was_still_growing_is_at_least_halved() -> None:
+    growing = drain(outage(CLOSED, 0, 4), 4, 104)
+    assert growing.rate(later(104), LIMITS) == pytest.approx(60)
+    assert 20 < outage(growing, 104, 107).release_rate < 30
+
+
+def test_a_closed_breaker_forgets_its_last_recovery() -> None:
+    closed = after(drain(outage(recovering(), 12, 1000), 1000, 1060), (1060, BacklogMeasured(backlog=0)))
+    again = outage(closed, 1100, 1110)
+    assert (again.release_rate, again.steady_until) == (3.75, later(1110 + 50))
