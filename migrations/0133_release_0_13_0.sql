@@ -12,7 +12,197 @@ ALTER TABLE shop_code ADD COLUMN description text NOT NULL DEFAULT '';
 COMMENT ON TABLE shop_code IS 'what workers must have: hold_rule, warehouse_rule, step:NAME or settings_file';
 COMMENT ON COLUMN shop_code.description IS 'from the latest worker; for settings_file, its path';
 
+-- A breaker's recovery depends on the time for which it was open, and resumes near the rate that the workers had reached.
+-- A breaker that is open during the upgrade counts that time from now.
+ALTER TABLE breakers
+    ADD COLUMN opened_at timestamptz NOT NULL DEFAULT now(),
+    ADD COLUMN used_rate double precision NOT NULL DEFAULT 0;
+
+ALTER TABLE installation ADD COLUMN last_alive_at timestamptz;
+COMMENT ON COLUMN installation.last_alive_at IS 'the latest time at which a deleted row of holders was alive';
+
+-- Earlier releases kept no sign of life after a clean stop, so a switchover around the upgrade would resemble a restore.
+-- On a known timeline, this migration is such a sign. On a promoted standby, its last replayed commit is.
+-- This statement needs the functions of the previous release, so it precedes their replacement.
+UPDATE installation
+SET last_alive_at = CASE
+    WHEN EXISTS (SELECT FROM histories JOIN this_history() USING (system, timeline)) THEN now()
+    ELSE pg_last_xact_replay_timestamp() END
+WHERE sign_of_restore() IS NULL AND (this_history()).system <> 0;
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
+SET LOCAL check_function_bodies = off; -- they may call each other
+
+CREATE OR REPLACE FUNCTION awaited_confirmation() RETURNS text LANGUAGE sql SECURITY DEFINER AS $$
+    SELECT coalesce(sign_of_restore(), (SELECT max(r.waits_because) FROM restores r))
+$$;
+
+REVOKE EXECUTE ON FUNCTION awaited_confirmation() FROM PUBLIC;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION awaited_confirmation() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION erase_product_names() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    names regclass;
+BEGIN
+    FOR names IN
+        SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = c.relnamespace
+        WHERE c.relname IN ('product_names_v1', 'product_languages_v1')
+          AND s.nspname IN (current_schema(), 'orderwright_build', 'orderwright_previous')
+          AND (pg_has_role(c.relowner, 'USAGE') -- or an administrator's table, whose triggers would gain no privilege here
+              OR (pg_has_role(c.relowner, current_user, 'USAGE') AND has_table_privilege(c.oid, 'UPDATE')))
+        ORDER BY s.nspname, c.relname
+    LOOP
+        EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', names); -- waits for uncommitted names
+        EXECUTE format($update$
+            UPDATE %s n SET name = ''
+            WHERE n.name <> '' AND (
+                SELECT k.erased_at FROM events e JOIN person_keys k ON k.owner = e.data #>> '{person,owner}'
+                WHERE e.position = n.position) IS NOT NULL$update$, names);
+    END LOOP;
+    RETURN NULL;
+END $$;
+
+REVOKE EXECUTE ON FUNCTION erase_product_names() FROM PUBLIC;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION erase_product_names() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION is_erased(key_owner text) RETURNS boolean LANGUAGE sql STABLE SECURITY DEFINER AS $$
+    SELECT EXISTS (SELECT FROM person_keys k WHERE k.owner = key_owner COLLATE "C" AND k.erased_at IS NOT NULL)
+$$;
+
+REVOKE EXECUTE ON FUNCTION is_erased(text) FROM PUBLIC;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION is_erased(text) SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION keep_sign_of_life() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
+BEGIN
+    UPDATE installation SET last_alive_at = greatest(last_alive_at, least(OLD.expires_at, clock_timestamp()))
+    WHERE single_row;
+    RETURN NULL;
+END $$;
+
+REVOKE EXECUTE ON FUNCTION keep_sign_of_life() FROM PUBLIC;
+
+-- A role that can create temporary tables must not be able to substitute them for ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION keep_sign_of_life() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION last_sign_of_life() RETURNS timestamptz LANGUAGE sql AS $$
+    SELECT greatest(
+        (last_known_state()).since,
+        (SELECT max(h.expires_at) FROM holders h),
+        (SELECT i.last_alive_at FROM installation i))
+$$;
+
+CREATE OR REPLACE FUNCTION notice_history() RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    mine record;
+    sign text := sign_of_restore();
+    is_new_timeline boolean;
+BEGIN
+    SELECT * INTO mine FROM this_history();
+    UPDATE installation SET database_id = this_database() WHERE database_id IS NULL;
+    IF sign IS NULL AND EXISTS (SELECT FROM histories h WHERE h.system = mine.system AND h.timeline = mine.timeline) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO histories (system, timeline, head)
+    SELECT mine.system, mine.timeline, coalesce(max(e.position), 0) FROM events e
+    ON CONFLICT DO NOTHING;
+    is_new_timeline := FOUND;
+    UPDATE installation SET events_oid = to_regclass('events'), database_id = this_database()
+    WHERE events_oid <> to_regclass('events') OR database_id <> this_database();
+    IF NOT (is_new_timeline OR FOUND) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO restores (at, since, head, waits_because)
+    SELECT clock_timestamp(), greatest(s.since, last_sign_of_life() - interval '1 minute'), s.head, sign
+    FROM last_known_state() s; -- which explains the margin
+    DELETE FROM web_sessions;
+    -- Check the pick list and the backorders now, not at their next timer. These steps are safe to run early.
+    UPDATE step_runs r SET due_at = clock_timestamp(), wake_at = clock_timestamp()
+    WHERE r.ctid = ANY (ARRAY(
+        SELECT s.ctid FROM step_runs s
+        WHERE s.step IN ('ship', 'allocate') AND s.state = 'ready' AND s.due_at > clock_timestamp()
+        FOR UPDATE SKIP LOCKED));
+    PERFORM advance_counters('the database was restored or failed over; later changes of the settings may be lost');
+    RETURN true;
+END $$;
+
+REVOKE EXECUTE ON FUNCTION notice_history() FROM PUBLIC;
+
+-- Who may make temporary tables must not be able to put one in place of ours.
+DO $$
+BEGIN
+    EXECUTE format('ALTER FUNCTION notice_history() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION recovery_target() RETURNS text LANGUAGE sql AS $$
+    SELECT nullif(concat(current_setting('recovery_target'), current_setting('recovery_target_time'),
+        current_setting('recovery_target_lsn'), current_setting('recovery_target_name'),
+        current_setting('recovery_target_xid')), '')
+$$;
+
+CREATE OR REPLACE FUNCTION sign_of_restore() RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    mine record := this_history();
+BEGIN
+    IF NOT EXISTS (SELECT FROM installation i WHERE i.events_oid = to_regclass('events')) THEN
+        RETURN 'its tables were loaded from another database or a dump';
+    ELSIF NOT EXISTS (SELECT FROM histories h WHERE h.system = mine.system) THEN
+        -- A new server can repeat the object IDs. A dump writes all events in one transaction, and writes rows after it
+        -- has created their table. pg_upgrade keeps the rows' transaction IDs, and creates the tables later.
+        IF (SELECT e.xmin FROM events e ORDER BY e.position LIMIT 1)
+            = (SELECT e.xmin FROM events e ORDER BY e.position DESC LIMIT 1)
+            AND (SELECT bool_and(age(h.xmin) BETWEEN 0 AND age(t.xmin))
+                FROM histories h JOIN pg_type t ON t.typrelid = h.tableoid)
+        THEN
+            RETURN 'its tables were loaded into another server';
+        END IF;
+    ELSIF EXISTS (SELECT FROM installation i WHERE i.database_id <> this_database()) THEN
+        RETURN 'it was created from a template or as a branch';
+    ELSIF NOT EXISTS (SELECT FROM histories h WHERE h.system = mine.system AND h.timeline = mine.timeline) THEN
+        IF recovery_target() IS NOT NULL THEN
+            RETURN 'it was recovered to a point in time';
+        -- A standby was running while the installation was. A restored server starts after its data ends.
+        ELSIF mine.system <> 0 AND pg_postmaster_start_time() > last_sign_of_life() + interval '10 minutes' THEN
+            RETURN 'it is on a new timeline, and its server started over ten minutes after Orderwright last ran';
+        END IF;
+    END IF;
+    RETURN NULL;
+END $$;
+
+CREATE OR REPLACE FUNCTION this_history(OUT system bigint, OUT timeline bigint) LANGUAGE plpgsql AS $$
+BEGIN
+    system := (SELECT c.system_identifier FROM pg_control_system() AS c);
+    timeline := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_supported OR object_not_in_prerequisite_state THEN
+    system := 0;
+    timeline := coalesce(hashtext(recovery_target()), 0);
+END $$;
 -- End of the copied functions.
+
+-- The trigger must see the rows that `end_older_processes` deletes.
+CREATE TRIGGER keep_sign_of_life AFTER DELETE ON holders FOR EACH ROW EXECUTE FUNCTION keep_sign_of_life();
+
+-- A server that hides its timeline may still have the target of an old recovery. That is no new restore if the
+-- installation has run, or was created, since the server started.
+INSERT INTO histories (system, timeline, head)
+SELECT mine.system, mine.timeline, s.head FROM this_history() mine, last_known_state() s
+WHERE mine.system = 0 AND mine.timeline <> 0 AND s.since > pg_postmaster_start_time();
 
 SELECT end_older_processes();

@@ -92,6 +92,15 @@ def test_a_confirmed_copy_of_a_live_database_accepts_simulated_services(program,
         dev.stop()
 
 
+def test_a_simulated_worker_exits_if_its_copy_replaces_the_original(program, gateway, simulator):
+    run_briefly(program, gateway.settings)
+    assert program.call("resume", "--copy").code == 0
+    with program.running("worker", ORDERWRIGHT_GATEWAY_URL=simulator.url, ORDERWRIGHT_LEASE_S="6") as simulated:
+        simulated.await_output("registered")
+        assert program.call("resume", "--nothing-lost").code == 0
+        assert simulated.process.wait(30) == REFUSED
+
+
 def test_a_live_worker_starts_while_its_gateway_is_down(program, gateway, tmp_path):
     run_briefly(program, gateway.settings)
     gateway.health = None
