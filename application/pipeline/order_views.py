@@ -1,13 +1,17 @@
 """Load orders: read their events and fold them into an `OrderView`. This is the repository of the order."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
+from typing import TypeVar
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, IncompleteRead
 from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.order_view import with_originals
-from orderwright.domain.streams import require_order_id
+from orderwright.domain.streams import category_of, require_order_id
+
+T = TypeVar("T")
 
 PAGE = 500
 """How many orders to load at once."""
@@ -26,10 +30,26 @@ def read_originals(store: EventReader, view: OrderView) -> OrderView:
 
 def read_histories(store: EventReader, order_ids: Sequence[str]) -> dict[str, list[RecordedEvent]]:
     """Return the events of each order, in the sequence of `order_ids`. An order that does not exist has none."""
-    histories: dict[str, list[RecordedEvent]] = {order_id: [] for order_id in order_ids}
-    for recorded in store.read_orders(order_ids):
-        histories[require_order_id(recorded.stream)].append(recorded)
-    return histories
+    return _by_order(order_ids, store.read_orders(order_ids))
+
+
+def read_each(
+    store: EventReader, order_ids: Sequence[str], build: Callable[[str, list[RecordedEvent]], T]
+) -> dict[str, T | DamagedOrder]:
+    """Return for each order what `build` makes of its ID and events, such as its view, or why it cannot be read."""
+    failures: dict[str, DamagedOrder] = {}
+    try:
+        events = store.read_orders(order_ids)
+    except IncompleteRead as error:
+        events = error.events
+        failures = {failure.order_id: failure for failure in reversed(error.failures)}
+    results: dict[str, T | DamagedOrder] = {}
+    for order_id, history in _by_order(order_ids, events).items():
+        try:
+            results[order_id] = failures.get(order_id) or build(order_id, history)
+        except DamagedOrder as error:
+            results[order_id] = error
+    return results
 
 
 def empty_view(order_id: str) -> OrderView:
@@ -39,8 +59,20 @@ def empty_view(order_id: str) -> OrderView:
 
 
 def view_of(order_id: str, events: Iterable[RecordedEvent]) -> OrderView:
-    """Fold an order's events into its view."""
+    """Fold an order's events into its view. Raises `DamagedOrder` if they contradict each other."""
     view = empty_view(order_id)
     for stream, stream_events in groupby(events, key=lambda recorded: recorded.stream):
-        view = processes.extend(view, stream, [recorded.event for recorded in stream_events])
+        applied = [recorded.event for recorded in stream_events]
+        try:
+            view = processes.extend(view, stream, applied)
+        except Exception as error:  # noqa: BLE001 - the fold is pure, so its input is the cause
+            cause = f"its {category_of(stream)} events cannot be applied ({type(error).__name__})"
+            raise DamagedOrder(order_id, cause) from None  # the error can quote event data
     return view
+
+
+def _by_order(order_ids: Sequence[str], events: Iterable[RecordedEvent]) -> dict[str, list[RecordedEvent]]:
+    histories: dict[str, list[RecordedEvent]] = {order_id: [] for order_id in order_ids}
+    for recorded in events:
+        histories[require_order_id(recorded.stream)].append(recorded)
+    return histories
