@@ -3,6 +3,9 @@
 A slow transaction can commit an event after newer events are already visible. To skip no such event, reads stop at the
 low-water mark, the position up to which the log is complete. A write in progress prevents the mark from advancing, so
 the mark can still be 0 in a process that has just started. The readers in this module therefore wait for it.
+
+A reader first yields the events before one that cannot be decoded, and then raises `DamagedOrder`. With `on_damage`, it
+passes the failure to that function instead, and continues after the event.
 """
 
 import time
@@ -10,8 +13,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from difflib import get_close_matches
+from functools import partial
 from time import monotonic
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.ports.event_feed import EventFeed, EventFilter, FeedPage
 from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
@@ -25,6 +30,7 @@ MARK_TIMEOUT_S = 30.0
 PAGE = 1000
 
 Progress = Callable[[int, int], object]
+OnDamage = Callable[[DamagedOrder], object] | None
 
 
 class LogReader:
@@ -34,9 +40,15 @@ class LogReader:
     """
 
     def __init__(
-        self, store: EventReader, on_progress: Progress = lambda _done, _total: None, *, up_to: int | None = None
+        self,
+        store: EventReader,
+        on_progress: Progress = lambda _done, _total: None,
+        *,
+        up_to: int | None = None,
+        on_damage: OnDamage = None,
     ) -> None:
         self._store = store
+        self._on_damage = on_damage
         self._on_progress = on_progress
         if up_to is None:
             self.end = wait_for_position(store.head(), store.low_water_mark)
@@ -52,9 +64,12 @@ class LogReader:
         self, category: str | None = None, *, after: int = 0, size: int = PAGE
     ) -> Iterator[Sequence[RecordedEvent]]:
         """Yield the events after a position in pages that are not empty, and report the progress after each page."""
-        while page := self._store.read_all(after=after, up_to=self.end, limit=size, category=category):
-            yield page
-            after = page[-1].position
+        read = partial(self._store.read_all, up_to=self.end, limit=size, category=category)
+        while (page := FeedPage.of(partial(read, after=after))).position:
+            page = _handle_damage(page, self._on_damage)
+            if page.events:
+                yield page.events
+            after = page.position
             self._on_progress(after, self.end)
 
     def events(self, category: str | None = None, *, after: int = 0) -> Iterator[RecordedEvent]:
@@ -70,7 +85,9 @@ def sample_latest(store: EventReader, category: str, positions: int) -> Sequence
     return store.read_all(after=max(0, store.head() - positions), limit=positions, category=category)
 
 
-def read_pages(feed: EventFeed, matching: EventFilter, *, after: int = 0, follow: bool = False) -> Iterator[FeedPage]:
+def read_pages(
+    feed: EventFeed, matching: EventFilter, *, after: int = 0, follow: bool = False, on_damage: OnDamage = None
+) -> Iterator[FeedPage]:
     """Yield pages until every event that was stored at the start has been read, or forever with `follow`.
 
     Yields empty pages while it waits, so that the caller can stop. Raises `CommandRefused` if `after` is past the end
@@ -92,6 +109,7 @@ def read_pages(feed: EventFeed, matching: EventFilter, *, after: int = 0, follow
                 )
             yield page
             time.sleep(POLL_INTERVAL_S)
+        page = _handle_damage(page, on_damage)
         after = page.position
         yield page
         if follow and after >= head:  # caught up: let events accumulate instead of querying once per commit
@@ -120,3 +138,15 @@ def type_names(types: Iterable[type[Event] | str]) -> frozenset[str]:
         advice = f"did you mean {similar[0]}?" if similar else "use a name from the event reference, like OrderPlaced"
         raise CommandRefused(f"unknown event type {unknown[0]!r}; {advice}")
     return names
+
+
+def _handle_damage(page: FeedPage, on_damage: OnDamage) -> FeedPage:
+    """Report the undecodable events. Without `on_damage`, end the page before the first, or fail if it comes next."""
+    for failure in page.damaged:
+        if on_damage:
+            on_damage(failure)
+        elif before := [recorded for recorded in page.events if recorded.position < (failure.position or 0)]:
+            return FeedPage(before, before[-1].position)
+        else:
+            raise failure
+    return page

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, IncompleteRead
 from orderwright.application.pipeline.ports.store import RecordedEvent
 
 MAX_LAG_S = 60.0
@@ -26,10 +27,25 @@ class EventFilter:
 
 @dataclass(frozen=True, slots=True)
 class FeedPage:
-    """All matching events up to `position`, after which the next read starts."""
+    """All matching events up to `position`, after which the next read starts.
+
+    `damaged` has a failure for each of them that cannot be decoded. The reader must not ignore it.
+    """
 
     events: Sequence[RecordedEvent]
     position: int
+    damaged: Sequence[DamagedOrder] = ()
+
+    @classmethod
+    def of(cls, read: Callable[[], Sequence[RecordedEvent]]) -> "FeedPage":
+        """Return the result of a read of the log, with the position of its last event, or 0 if it has none."""
+        try:
+            events = read()
+        except IncompleteRead as error:
+            return cls(
+                error.events, max(each.position or 0 for each in (*error.events, *error.failures)), error.failures
+            )
+        return cls(events, events[-1].position if events else 0)
 
 
 @dataclass(frozen=True, slots=True)
