@@ -20,8 +20,8 @@ from orderwright.application.pipeline.ports.encryption import ERASED
 from orderwright.application.support.concurrency.greenlets import run_blocking
 from orderwright.domain.name_terms import index_terms, search_terms, spellings
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
-from orderwright.infrastructure.encryption.master_key import MasterKeys
-from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
+from orderwright.infrastructure.encryption.master_key import MasterKeys, UnwrapFailed
+from orderwright.infrastructure.encryption.person_key import DamagedPersonKey, PersonKey, read_person
 
 CACHE_TTL_S = 4.0
 """Must be shorter than the wait of an erasure, which is the intake's `KEY_TTL_S`."""
@@ -83,9 +83,11 @@ class EnvelopeKeyStore:
         if missing := {owner for owner in wanted if owner not in cache}:
             rows = run_blocking(lambda: self._table.read(sorted(missing)))
             keys = {owner: self._key(rows.get(owner)) for owner in missing}
-            withdrawn = {owner: key for owner, key in keys.items() if key and key.is_withdrawn}
-            cache.update({owner: key for owner, key in keys.items() if owner not in withdrawn})
-            if withdrawn:
+            uncached = {
+                key.owner for key in keys.values() if key and (key.is_withdrawn or type(key) is DamagedPersonKey)
+            }
+            cache.update({owner: key for owner, key in keys.items() if owner not in uncached})
+            if uncached:
                 return ChainMap(keys, cache)
         return cache
 
@@ -222,7 +224,10 @@ class EnvelopeKeyStore:
         return None if row is None or row.wrapped is None else self._unwrap(row)
 
     def _unwrap(self, row: KeyRow) -> PersonKey:
-        key = self.masters.unwrap(row.wrapped or b"", row.owner, row.master)
+        try:
+            key = self.masters.unwrap(row.wrapped or b"", row.owner, row.master)
+        except UnwrapFailed:
+            return DamagedPersonKey(row.owner, is_withdrawn=not row.lookup)
         return PersonKey(row.owner, key, is_withdrawn=not row.lookup)
 
     def _hash(self, name: str) -> bytes:

@@ -24,6 +24,10 @@ MIN_KEY_LENGTH = 32
 _NONCE_BYTES = 12
 
 
+class UnwrapFailed(Misconfigured):
+    """The master key that is named beside a wrapped key is configured, but does not decrypt it."""
+
+
 class MasterKeys:
     """The configured master keys. The first wraps; any of them, or the built-in development key, can unwrap.
 
@@ -71,8 +75,8 @@ class MasterKeys:
         self.require_key()
         try:
             return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())
-        except InvalidTag:
-            raise Misconfigured(
+        except (InvalidTag, ValueError):
+            raise UnwrapFailed(
                 f"the encryption key with ID {owner} cannot be decrypted: it is damaged, or belongs to another "
                 "installation"
             ) from None

@@ -3,12 +3,13 @@
 import os
 from base64 import b64decode, b64encode
 from hashlib import blake2b
+from typing import NoReturn
 
 import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from orderwright.domain.errors import Poison
+from orderwright.domain.errors import DamagedKey
 from orderwright.domain.personal import CHECKOUT_PREFIXES, Person, Sealed, format_token
 
 _NONCE_BYTES = 12
@@ -39,9 +40,7 @@ class PersonKey:
         try:
             return self._cipher.decrypt(ciphertext[:_NONCE_BYTES], ciphertext[_NONCE_BYTES:], self.owner.encode())
         except (InvalidTag, ValueError):
-            raise Poison(
-                f"the personal data encrypted with key {self.owner} is damaged and cannot be decrypted"
-            ) from None
+            raise DamagedKey(self.owner) from None
 
     def encrypt(self, text: str | bytes) -> Sealed:
         """Encrypt a value and encode it as base64."""
@@ -76,3 +75,16 @@ class PersonKey:
     def digest(self, text: str) -> str:
         """Return a keyed hash, which allows equality checks without revealing the text."""
         return blake2b(text.encode(), key=self._key, digest_size=32, person=b"ow content").hexdigest()
+
+
+class DamagedPersonKey(PersonKey):
+    """Stands for a key that cannot be unwrapped. It fails when it is used, so that loading many keys does not."""
+
+    __slots__ = ()
+
+    def __init__(self, owner: str, *, is_withdrawn: bool) -> None:
+        self.owner = owner
+        self.is_withdrawn = is_withdrawn
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise DamagedKey(self.owner) if name in PersonKey.__slots__ else AttributeError(name)

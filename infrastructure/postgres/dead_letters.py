@@ -17,6 +17,7 @@ from psycopg.types.json import Jsonb
 
 from orderwright.application.pipeline.ports import dead_letters as port
 from orderwright.application.pipeline.ports.encryption import ERASED, REDACTED_PLACEHOLDER
+from orderwright.domain.errors import DamagedKey
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -281,4 +282,7 @@ def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> s
     if keys is None:
         return REDACTED_PLACEHOLDER
     key = keys.get(owner)
-    return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
+    try:
+        return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
+    except DamagedKey as error:
+        return f"({error})"
