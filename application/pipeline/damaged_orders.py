@@ -1,13 +1,21 @@
 """The failure of one order, which must neither stop a read of other orders nor go unnoticed.
 
 An order is damaged if one of its events cannot be decoded or folded, or if its customer's key cannot be unwrapped.
+
+A read raises `DamagedOrder` unless its caller can do without the order, as a list or a total can. Such a caller passes
+the failure to `omit`. Each dashboard request, API list and CLI command runs within `collect_omitted`, and then tells
+its user which orders the result lacks. Anywhere else, nobody would be told, so `omit` raises the failure.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from orderwright.application.pipeline.ports.store import RecordedEvent
-from orderwright.domain.errors import Poison
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.errors import DamagedKey, Poison
+from orderwright.domain.id_encoding import decode_id, encode_id
+
+_omitted = ContextVar[dict[str, "DamagedOrder"] | None]("omitted", default=None)
 
 
 class DamagedOrder(Poison):
@@ -31,3 +39,47 @@ class IncompleteRead(DamagedOrder):
         super().__init__(failures[0].order_id, failures[0].cause, position=failures[0].position)
         self.failures = failures
         self.events = events
+
+
+@contextmanager
+def collect_omitted() -> Iterator[Mapping[str, DamagedOrder]]:
+    """Let the reads of the block omit damaged orders, and collect those by encoded ID. The caller must name them."""
+    omitted: dict[str, DamagedOrder] = {}
+    token = _omitted.set(omitted)
+    try:
+        yield omitted
+    finally:
+        _omitted.reset(token)
+
+
+def omitted_orders() -> Mapping[str, DamagedOrder]:
+    """Return what the innermost `collect_omitted` has collected so far."""
+    return _omitted.get() or {}
+
+
+def omit(failure: DamagedOrder) -> None:
+    """Record that the current result lacks an order. Raises the failure outside `collect_omitted`."""
+    omitted = _omitted.get()
+    if omitted is None:
+        raise failure
+    omitted.setdefault(failure.order_id, failure)
+
+
+@contextmanager
+def omitting_damaged_key(order_id: str) -> Iterator[None]:
+    """Leave the block and omit the order if its personal data cannot be decrypted."""
+    try:
+        yield
+    except DamagedKey as error:
+        omit(DamagedOrder(order_id, str(error)))
+
+
+@contextmanager
+def naming_order(shop_order_id: object) -> Iterator[None]:
+    """Report a damaged key as the failure of the order that the block concerns, if the argument is an order's ID."""
+    try:
+        yield
+    except DamagedKey as error:
+        if isinstance(shop_order_id, str) and shop_order_id:
+            raise DamagedOrder(encode_id(shop_order_id), str(error)) from None
+        raise

@@ -5,6 +5,8 @@ from typing import Annotated
 
 import typer
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
+from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.arguments import Reason, parse_time_option, required_reason
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -47,9 +49,13 @@ def skip(
 
     with cli.runtime() as runtime:
         mover = runtime.checkpoint_mover(actor=cli.actor, reason=required_reason(reason), dry_run=dry_run)
-        skipped = from_recorded(mover.skip(name, position))
-    order = f" of order {skipped.order_id}" if skipped.order_id else ""
-    cli.echo(f"{name}: {'would skip' if dry_run else 'skipped'} {skipped.type}{order} at position {position}")
+        skipped = mover.skip(name, position)
+    if isinstance(skipped, DamagedOrder):
+        event = f"an unreadable event of order {decode_id(skipped.order_id)}"
+    else:
+        envelope = from_recorded(skipped)
+        event = envelope.type + (f" of order {envelope.order_id}" if envelope.order_id else "")
+    cli.echo(f"{name}: {'would skip' if dry_run else 'skipped'} {event} at position {position}")
 
 
 @command(app, "rewind")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.domain.event import TimelineEvent
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.arguments import parse_id, parse_period
@@ -49,7 +50,7 @@ def events(  # noqa: PLR0913 - one parameter per option
     """Print events in order. Personal data stays encrypted, and payment tokens are redacted.
 
     --since and --until are inclusive and use the time_zone setting. --follow exits with code 5 if the database becomes
-    unreachable.
+    unreachable. An event that cannot be decoded ends --follow; otherwise it is left out, and the exit code is 4.
     """
     from orderwright.application.pipeline.feed.envelope import from_recorded
     from orderwright.application.pipeline.feed.reader import read_pages, type_names
@@ -67,7 +68,9 @@ def events(  # noqa: PLR0913 - one parameter per option
     first, last = parse_period(cli, since, until)
     matching = EventFilter(types=selected_types, order_id=order_id, since=first, until=last)
     with cli.runtime() as runtime:
-        pages = read_pages(runtime.open_feed(), matching, after=after, follow=follow)
+        pages = read_pages(
+            runtime.open_feed(), matching, after=after, follow=follow, on_damage=None if follow else omit
+        )
         with stopping() as stopper:
             recorded = _until_stopped(pages, stopper, follow=follow)
             if cli.output_format == "table":

@@ -14,8 +14,10 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
+from orderwright.application.pipeline.damaged_orders import omitted_orders
 from orderwright.application.pipeline.queries.display_formatting import format_money
 from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.arguments import (
     Encoding,
@@ -167,7 +169,9 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
         summary_lines: list[str] = []
         scope = _Scope(statement, count, encoding, days, start, timedelta(seconds=timeout))
         money = _compare_payments(cli, runtime, scope, summary_lines)
-        differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted, start)))
+        found = chain(money, _compare_stock(runtime, counted, start))
+        # The records of a damaged order were not read completely, so its differences mean nothing.
+        differences = DifferenceCounter(item for item in found if encode_id(item.order_id) not in omitted_orders())
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
         if start:
             summary_lines.append(NOT_CHECKED.format(format_time(start)))

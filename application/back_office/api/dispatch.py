@@ -8,18 +8,21 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from hashlib import sha256
-from typing import Any
+from typing import Any, get_origin
 
 import orjson
 from msgspec import json, structs
 
 from orderwright.application.back_office.api.commands import CommandResponse
 from orderwright.application.back_office.api.context import Context
+from orderwright.application.back_office.api.models import OmittedOrder, Page
 from orderwright.application.back_office.api.operation import Operation, Request
 from orderwright.application.back_office.api.scopes import ARGUMENT_SCOPES, Scope
 from orderwright.application.pipeline.commands.key_spellings import check_key, stored_spellings, unquote_key
 from orderwright.application.pipeline.commands.result import KeyConflict, Status
+from orderwright.application.pipeline.damaged_orders import collect_omitted, naming_order
 from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.domain.text import encode_text
 
@@ -34,11 +37,22 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
         if arguments.get(name):
             context.require(scope)
     try:
-        if context.key and not arguments.get("dry_run"):
-            return _run_once(operation, context, request, arguments)
-        return operation.function(context, **arguments)
+        with naming_order(arguments.get("order_id")):
+            if context.key and not arguments.get("dry_run"):
+                return _run_once(operation, context, request, arguments)
+            if get_origin(operation.result_type) is Page:
+                return _list(operation, context, arguments)
+            return operation.function(context, **arguments)
     except VersionConflict as error:
         raise Transient("other requests kept changing the same order or stock; try again") from error
+
+
+def _list(operation: Operation, context: Context, arguments: Mapping[str, Any]) -> object:
+    """Return a page that names the damaged orders. Any other result cannot, so it fails instead of omitting one."""
+    with collect_omitted() as omitted:
+        page = operation.function(context, **arguments)
+    named = (OmittedOrder(order_id=decode_id(key), reason=str(failure)) for key, failure in omitted.items())
+    return replace(page, omitted_orders=tuple(named))
 
 
 def _run_once(operation: Operation, context: Context, request: Request, arguments: Mapping[str, Any]) -> object:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from orderwright.application.back_office.api.submission import OrderConflict
 from orderwright.application.pipeline.commands.result import ConfirmationRequired, KeyConflict, OrderChanged
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.submission import FieldError, Refusal
 from orderwright.domain import errors
 from orderwright.domain.text import TextValue
@@ -22,6 +23,7 @@ _TYPES: dict[str, tuple[type[errors.OrderwrightError], int]] = {  # subclasses c
     "idempotency-key-reused": (KeyConflict, 422),
     "invalid-request": (Refusal, 422),
     "command-refused": (errors.CommandRefused, 422),
+    "damaged-order": (DamagedOrder, 500),
     "intake-closed": (errors.IntakeClosed, 503),
     "database-unavailable": (errors.StoreUnavailable, 503),
     "broker-unavailable": (errors.BrokerUnavailable, 503),
@@ -78,6 +80,8 @@ def _exception(problem: Problem) -> errors.OrderwrightError:
     kind = _TYPES[name][0] if name in _TYPES else _class_for_status(problem.status)
     if problem.code == ConfirmationRequired.code:
         kind = ConfirmationRequired
+    if kind is DamagedOrder:
+        return errors.Poison(problem.detail)
     if issubclass(kind, Refusal):
         return kind(problem.errors, undecodable=problem.status == 400)
     if issubclass(kind, errors.CommandRefused) and problem.errors:

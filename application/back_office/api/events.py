@@ -46,7 +46,11 @@ def list_events(
     types: tuple[Annotated[str, Meta(pattern="^[A-Za-z]{1,64}$")], ...] = (),
     order_id: Id | None = None,
 ) -> EventPage:
-    """List up to 500 events that follow the position `after`, oldest first. Pagination never skips an event."""
+    """List up to 500 events that follow the position `after`, oldest first. Pagination never skips an event.
+
+    A page ends before an event that cannot be decoded. The next request fails with the problem `damaged-order`, which
+    names the event's order and position. To continue without that event, pass its position as `after`.
+    """
     matching = EventFilter(types=type_names(types), order_id=order_id and stored_id(order_id, "order_id"))
     feed = context.backend.open_feed()
     page = next(read_pages(feed, matching, after=after), FeedPage((), after))

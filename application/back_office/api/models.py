@@ -26,6 +26,14 @@ ParcelStatus: TypeAlias = Literal[
 ]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OmittedOrder(PublicModel):
+    """A damaged order, which a list may lack because it cannot be read."""
+
+    order_id: str
+    reason: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class Page(PublicModel, Generic[T]):
     """One page of a list."""
@@ -33,6 +41,8 @@ class Page(PublicModel, Generic[T]):
     items: tuple[T, ...]
     next_cursor: str | None
     """Pass it as `cursor`, with the same filters, to get the next page. It is None on the last page."""
+    omitted_orders: tuple[OmittedOrder, ...] = ()
+    """The damaged orders whose items this page may lack."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -36,7 +36,7 @@ def list_parcels(
     def still_waiting(rows: Sequence[tuple[str, int, int]]) -> Iterator[Parcel]:
         orders = load_orders(context, [row[0] for row in rows], personal_data=False)
         for order_id, number, _ in rows:
-            if (order := orders[order_id]).status not in {"held", "cancelling"}:
+            if (order := orders.get(order_id)) and order.status not in {"held", "cancelling"}:
                 yield from (item for item in order.parcels if item.number == number and item.status == "picking")
 
     if warehouse:
@@ -55,7 +55,8 @@ def list_parcels_to_pull(
     def still_to_pull(rows: Sequence[tuple[str, int]]) -> Iterator[Parcel]:
         orders = load_orders(context, [order_id for order_id, _ in rows], personal_data=False)
         for order_id, number in rows:
-            yield from (item for item in orders[order_id].parcels if item.number == number and item.reason_to_pull)
+            if order := orders.get(order_id):
+                yield from (item for item in order.parcels if item.number == number and item.reason_to_pull)
 
     if warehouse:
         check_warehouse(warehouse)

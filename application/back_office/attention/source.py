@@ -13,7 +13,7 @@ from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections.attention_rows import AttentionRows, PageRequest, Position
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.attention_item import Action, Item, Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Item, Kind
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.values import Money
 
@@ -117,3 +117,8 @@ def page_of(items: Iterable[AttentionItem], request: PageRequest) -> list[Attent
     wanted = (item for item in items if request.kind in {None, item.kind})
     older = (item for item in wanted if request.after is None or item.position() < request.after)
     return sorted(older, key=AttentionItem.position, reverse=True)[: request.limit]
+
+
+def damaged_order_advice(order_id: str) -> Advice:
+    """Return the advice of an item whose own advice needs the events of a damaged order."""
+    return "Ask an administrator to repair the order's data first.", (Action(ActionName.SHOW_ORDER, order_id),)

@@ -11,7 +11,7 @@ import msgspec
 from orderwright.application.back_office.custom_steps.definition import CustomStep
 from orderwright.application.back_office.custom_steps.functions import select_steps
 from orderwright.application.pipeline.engine.service_messages import reveal_message
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.encryption import Decryptor, KeyStore
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.queries.open_enum import OpenEnum
@@ -114,7 +114,7 @@ def with_prefetched_keys(
 def open_orders(store: EventReader, find_orders: FindOrders, after: str = "") -> Iterator[OrderView]:
     """Yield the orders that are still open, reading one page at a time."""
     while order_ids := find_orders(after, PAGE_SIZE):
-        yield from (view for view in read_views(store, order_ids) if not view.order.closed)
+        yield from (view for view in readable_views(store, order_ids).values() if not view.order.closed)
         after = order_ids[-1]
 
 

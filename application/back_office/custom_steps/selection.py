@@ -21,8 +21,9 @@ from orderwright.application.back_office.custom_steps.queries import (
 )
 from orderwright.application.pipeline.commands.command import OrderCommand
 from orderwright.application.pipeline.commands.handler import find_earlier
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
 from orderwright.application.pipeline.dead_letters.filters import SHARED_FIELDS, BadFilter, one_of, parse_terms
-from orderwright.application.pipeline.order_views import read_histories, view_of
+from orderwright.application.pipeline.order_views import History, readable
 from orderwright.application.pipeline.ports.dead_letters import FilterTerm
 from orderwright.application.pipeline.ports.encryption import KeyStore
 from orderwright.application.pipeline.ports.store import EventReader
@@ -104,13 +105,14 @@ class StepSelection:
 
     def _matches_among(self, order_ids: Sequence[str]) -> Iterator[Match]:
         action = self.action
-        histories = read_histories(self.store, order_ids)
-        views = (view_of(order_id, history) for order_id, history in histories.items())
+        histories = readable(self.store, order_ids, History.of)
+        views = (history.view for history in histories.values())
         new_steps = [action] if isinstance(action, CustomStep) else []
         for view in with_prefetched_keys((view for view in views if not view.order.closed), new_steps, self.keys):
-            history = histories[view.order_id]
+            history = histories[view.order_id].events
             found = self._additions(view, action) if isinstance(action, CustomStep) else self._runs(view, action)
-            yield from (match for match in found if not find_earlier(match.command, self.key_of(match), history))
+            with omitting_damaged_key(view.order_id):
+                yield from (match for match in found if not find_earlier(match.command, self.key_of(match), history))
 
     def _additions(self, view: OrderView, step: CustomStep) -> Iterator[Match]:
         try:

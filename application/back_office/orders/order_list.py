@@ -7,23 +7,26 @@ phone number still finds its order after it was replaced, but an email address d
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 from unicodedata import normalize
 from urllib.parse import unquote
 
 from orderwright.application.back_office.orders.order_people import order_people
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, omit
+from orderwright.application.pipeline.order_views import readable, readable_views, view_of
 from orderwright.application.pipeline.ports.encryption import KeyStore
 from orderwright.application.pipeline.ports.health_queries import Stall
 from orderwright.application.pipeline.ports.open_amounts import OpenAmount
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections import query_interface
 from orderwright.application.support.files.text_files import strip_invisible
+from orderwright.domain.errors import DamagedKey
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, decode_id, encode_id
 from orderwright.domain.personal import normalize_email
 from orderwright.domain.process import OrderView
+from orderwright.domain.streams import order_stream
 
 MAX_MATCHES = 200
 MAX_TEXT_LENGTH = 1_000
@@ -82,8 +85,7 @@ class OrderListQuery:
         needed_models += ["attention", "stock_levels"] if criteria.stuck else []
         while limit:
             page = self.models.query(next_page, models=needed_models, at_least=at_least)
-            pseudonyms = [order.summary.customer_id for order in page]
-            customer_ids = self.keys().customer_ids(pseudonyms) if personal_data and page else {}
+            customer_ids = self._customer_ids(page) if personal_data and page else {}
             for order in page:
                 row = order.summary
                 row.order_id = decode_id(row.order_id)
@@ -99,9 +101,17 @@ class OrderListQuery:
         needed_models = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
         return self.models.query(lambda models: models.open_amounts(criteria), models=needed_models)
 
-    def views(self, order_ids: Iterable[str]) -> list[OrderView]:
-        """Return the current state of listed orders. It comes from their events, so it does not lag."""
-        return list(read_views(self.store, [encode_id(order_id) for order_id in order_ids]))
+    def views(self, order_ids: Iterable[str], *, only_contents: bool = False) -> dict[str, OrderView]:
+        """Return the current state of listed orders by the shop's ID. It comes from their events, so it does not lag.
+
+        With `only_contents`, a view has only what was ordered and cancelled, which is quicker to read.
+        """
+        ids = [encode_id(order_id) for order_id in order_ids]
+        if only_contents:
+            views = readable(self.store, ids, view_of, streams=map(order_stream, ids))
+        else:
+            views = readable_views(self.store, ids)
+        return {decode_id(order_id): view for order_id, view in views.items()}
 
     def search(self, text: str) -> Matches:
         """Return the newest matches. The search reads indexes of the events, so it does not lag."""
@@ -164,6 +174,18 @@ class OrderListQuery:
 
     def totals(self) -> list[query_interface.Total]:
         return self.models.on_primary().totals()
+
+    def _customer_ids(self, page: Sequence[query_interface.ListedOrder]) -> dict[str, str]:
+        """Return the shop's customer IDs by pseudonym. The orders of a damaged key keep their pseudonym."""
+        owners = {order.summary.customer_id for order in page}
+        while True:
+            try:
+                return self.keys().customer_ids(owners)
+            except DamagedKey as error:
+                owners.remove(error.owner)
+                for order in page:
+                    if order.summary.customer_id == error.owner:
+                        omit(DamagedOrder(order.summary.order_id, str(error)))
 
 
 def _tracking_numbers(text: str) -> list[str]:

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
+from orderwright.application.pipeline.order_views import readable
 from orderwright.application.pipeline.ports.encryption import KeyStore
-from orderwright.application.pipeline.ports.store import NO_STREAM, EventReader
-from orderwright.domain.errors import Poison
+from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.domain.order import ContactChanged, OrderPlaced, ShippingAddressChanged
 from orderwright.domain.personal import Person
-from orderwright.domain.streams import order_stream, require_order_id
+from orderwright.domain.streams import order_stream
 
 _PERSON_EVENTS = (OrderPlaced, ShippingAddressChanged, ContactChanged)
 
@@ -17,17 +18,14 @@ def order_people(
 ) -> Iterator[tuple[str, str, Person | None]]:
     """Yield the order ID, the key owner and each version of the personal data, oldest first. Erased data is None.
 
-    A damaged order is skipped, so that it does not make a whole list unreadable.
+    A damaged order is omitted.
     """
-    try:
-        events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})  # from the first event
-        versions = [row for row in events if isinstance(row.event, _PERSON_EVENTS)]
-        keys.fetch({row.event.person.owner for row in versions})  # one query fills the cache
-        people = [keys.decrypt_person(row.event.person) for row in versions]
-    except Poison:
-        if len(order_ids) > 1:  # read each order alone, so that only the damaged ones are skipped
-            for order_id in order_ids:
-                yield from order_people(store, keys, [order_id])
-        return
-    for row, person in zip(versions, people, strict=True):
-        yield require_order_id(row.stream), row.event.person.owner, person
+    histories = readable(store, order_ids, lambda _, events: events, streams=map(order_stream, order_ids))
+    versions = {
+        order_id: [row.event.person for row in events if isinstance(row.event, _PERSON_EVENTS)]
+        for order_id, events in histories.items()
+    }
+    keys.fetch({sealed.owner for people in versions.values() for sealed in people})  # one query fills the cache
+    for order_id, people in versions.items():
+        with omitting_damaged_key(order_id):
+            yield from [(order_id, sealed.owner, keys.decrypt_person(sealed)) for sealed in people]

@@ -94,9 +94,7 @@ class CustomerFinder:
         mislinked = unverified - {order.owner for order in orders if email in order.emails}
         named = list(self._owners_named(email))
         # A key without orders comes from a rejected order, which does not prove whose customer ID it contains.
-        names = self.key_store.customer_ids(
-            [*(order.owner for order in own if not order.has_wrong_customer_id), *named]
-        )
+        names = self.orders.customer_ids([*(order.owner for order in own if not order.has_wrong_customer_id), *named])
         customer_ids = tuple(sorted({name for owner, name in names.items() if name != owner}))
         owners = [owner for owner in linked if owner not in unverified]
         owners += [*named, *(owner for name in customer_ids for owner in self._owners_of(name))]
@@ -116,7 +114,7 @@ class CustomerFinder:
         if not events:
             raise CommandRefused(f"there is no order {decode_id(order_id)}", code="not_found")
         owner = events[0].event.customer
-        name = self.key_store.customer_ids([owner]).get(owner, owner)
+        name = self.orders.customer_ids([owner]).get(owner, owner)
         if name != owner and self.key_store.key(owner):
             if any(order.order_id == order_id and order.has_wrong_customer_id for order in self.orders.of([owner])):
                 raise CommandRefused(
@@ -158,7 +156,7 @@ class CustomerFinder:
     def _owners_named(self, email: str) -> Iterator[str]:
         """Scan all keys, because the index of customer IDs is case-sensitive and email addresses are not."""
         for rows in key_pages(self.keys) if "@" in email else ():
-            names = self.key_store.customer_ids([row.owner for row in rows if row.name])
+            names = self.orders.customer_ids([row.owner for row in rows if row.name])
             yield from (owner for owner, name in names.items() if name.casefold() == email)
 
 

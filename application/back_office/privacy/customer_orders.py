@@ -1,7 +1,7 @@
 """Read orders with their decrypted personal data, index their names, and say why an order still needs that data."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
@@ -9,12 +9,14 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from orderwright.application.back_office.orders.order_people import order_people
-from orderwright.application.pipeline.order_views import read_histories, read_originals, view_of
-from orderwright.application.pipeline.ports.encryption import KeyStore
-from orderwright.application.pipeline.ports.store import EventReader
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, omit
+from orderwright.application.pipeline.order_views import History, read_each, read_histories, read_originals, view_of
+from orderwright.application.pipeline.ports.encryption import CustomerKey, KeyStore
+from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
 from orderwright.application.support.concurrency.batches import batches
+from orderwright.domain.errors import DamagedKey
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import ContactChanged, OrderPlaced
+from orderwright.domain.order import ContactChanged
 from orderwright.domain.personal import Person, normalize_email
 from orderwright.domain.process import Policy, react
 from orderwright.domain.process.accounts.balance import outside_account
@@ -87,7 +89,10 @@ class OrderActivity:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderReader:
-    """Reads orders from their events, in batches. It skips orders whose personal data was erased."""
+    """Reads orders from their events, in batches. It skips orders whose personal data was erased.
+
+    An erasure or export must not overlook one of a customer's orders, so `of` and `activity` raise `DamagedOrder`.
+    """
 
     index: OrderIndex
     store: EventReader
@@ -95,11 +100,20 @@ class OrderReader:
 
     def of(self, owners: Collection[str], *, scan_events: bool = False) -> Iterator[CustomerOrder]:
         """Yield the orders of these key owners."""
-        return self._read(self.index.of(owners, scan_events=scan_events))
+        return self._read(self.index.of(owners, scan_events=scan_events), on_damage=_fail)
 
     def all(self) -> Iterator[CustomerOrder]:
-        """Yield every order."""
-        return self._read(self.index.all())
+        """Yield every order. A damaged order is omitted."""
+        return self._read(self.index.all(), on_damage=omit)
+
+    def customer_ids(self, owners: Iterable[str]) -> dict[str, str]:
+        """Map pseudonyms to customer IDs. The error for a damaged key names one of its orders, if it has any."""
+        try:
+            return self.key_store.customer_ids(owners)
+        except DamagedKey as error:
+            if order_ids := self.index.of([error.owner]):
+                raise DamagedOrder(order_ids[0], str(error)) from None
+            raise
 
     def activity(self, order_ids: Iterable[str], *, include_unpaid: bool = False) -> Iterator[OrderActivity]:
         """Yield the current state of these orders. With `include_unpaid`, an unpaid invoice is no blocker."""
@@ -130,27 +144,39 @@ class OrderReader:
             indexed += len(readable)
         return indexed
 
-    def _read(self, order_ids: Iterable[str]) -> Iterator[CustomerOrder]:
+    def _read(self, order_ids: Iterable[str], *, on_damage: Callable[[DamagedOrder], None]) -> Iterator[CustomerOrder]:
         for batch in batches(order_ids, BATCH_SIZE):
-            events = self.store.read({order_stream(order_id): 0 for order_id in batch})
-            placed = {row.event.order_id: row.event for row in events if isinstance(row.event, OrderPlaced)}
-            corrections = defaultdict[str, list[ContactChanged]](list)
-            for row in events:
-                if isinstance(row.event, ContactChanged):
-                    corrections[row.stream].append(row.event)
-            keys = self.key_store.fetch({order.person.owner for order in placed.values()})
-            for order in (placed[order_id] for order_id in batch):
-                owner = order.person.owner
-                key = keys[owner] if owner else self.key_store
-                if key and (person := key.decrypt_person(order.person)):
-                    later = [key.decrypt_person(event.person) for event in corrections[order_stream(order.order_id)]]
-                    yield CustomerOrder(
-                        order_id=order.order_id,
-                        owner=owner,
-                        placed_at=order.placed_at,
-                        person=person,
-                        corrections=tuple(filter(None, later)),
-                    )
+            histories = read_each(self.store, batch, History.of, streams=map(order_stream, batch))
+            views = [history.view for history in histories.values() if isinstance(history, History)]
+            keys = self.key_store.fetch({view.placed.person.owner for view in views})
+            for order_id, history in histories.items():
+                if isinstance(history, DamagedOrder):
+                    on_damage(history)
+                    continue
+                try:
+                    yield from self._decrypted(history.events, keys)
+                except DamagedKey as error:
+                    on_damage(DamagedOrder(order_id, str(error)))
+
+    def _decrypted(
+        self, events: Sequence[RecordedEvent], keys: Mapping[str, CustomerKey | None]
+    ) -> Iterator[CustomerOrder]:
+        order = events[0].event
+        owner = order.person.owner
+        key = keys[owner] if owner else self.key_store
+        if key and (person := key.decrypt_person(order.person)):
+            later = [key.decrypt_person(row.event.person) for row in events if isinstance(row.event, ContactChanged)]
+            yield CustomerOrder(
+                order_id=order.order_id,
+                owner=owner,
+                placed_at=order.placed_at,
+                person=person,
+                corrections=tuple(filter(None, later)),
+            )
+
+
+def _fail(failure: DamagedOrder) -> None:
+    raise failure
 
 
 def obligations(view: OrderView, *, include_unpaid: bool = False) -> Iterator[str]:

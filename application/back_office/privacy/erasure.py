@@ -267,7 +267,7 @@ def _orders_of_candidates(eraser: Eraser, before: datetime, only: Collection[str
     for batch in batches(eraser.orders.index.possibly_inactive(before), _KEYS_PER_READ):
         rows = [row for row in eraser.keys.read(batch).values() if row.wrapped]
         owners.update(row.owner for row in rows)
-        customer_ids.update(key_store.customer_ids([row.owner for row in rows if row.name]).values())
+        customer_ids.update(eraser.orders.customer_ids([row.owner for row in rows if row.name]).values())
     for customer_id in customer_ids:  # a customer who ordered during an erasure has a second key
         lookup = key_store.lookup(CustomerIdentity(customer_id=customer_id))
         owners.update(row.owner for row in eraser.keys.of_person(lookup))

@@ -8,14 +8,16 @@ ledger entry in it. It is then compared with all its events and entries, so the 
 request from its result.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import chain, groupby
 from typing import Any
 
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import LogReader, Progress
+from orderwright.application.pipeline.order_views import History, readable
 from orderwright.application.pipeline.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.errors import CommandRefused
@@ -94,17 +96,20 @@ class RecentOperations:
 
 def read_payments(store: EventReader, order_ids: Iterable[str]) -> Iterator[RecordedEvent]:
     """Yield the payment events of these orders, stream by stream."""
-    for streams in batches(sorted(set(map(payment_stream, order_ids))), ORDERS_PER_READ):
-        events = store.read(dict.fromkeys(streams, 0))
-        yield from sorted(events, key=lambda recorded: (recorded.stream, recorded.version))
+    for batch in batches(sorted(set(order_ids)), ORDERS_PER_READ):
+        for history in readable_payments(store, batch).values():
+            yield from history.events
 
 
-def payment_histories(store: EventReader, order_ids: Iterable[str]) -> Iterable[list[Any]]:
-    """Return one list of payment events for each of these orders that has any. This takes a single read."""
-    by_stream = defaultdict[str, list[Any]](list)
-    for recorded in store.read({payment_stream(order_id): 0 for order_id in order_ids}):
-        by_stream[recorded.stream].append(recorded.event)
-    return by_stream.values()
+def payment_histories(store: EventReader, order_ids: Iterable[str]) -> Iterator[list[Any]]:
+    """Yield one list of payment events for each of these orders. This takes a single read."""
+    for history in readable_payments(store, set(order_ids)).values():
+        yield [recorded.event for recorded in history.events]
+
+
+def readable_payments(store: EventReader, order_ids: Collection[str]) -> dict[str, History]:
+    """Read only the payment streams of these orders, and omit the damaged ones."""
+    return readable(store, order_ids, History.of, streams=map(payment_stream, order_ids))
 
 
 @dataclass(slots=True)
@@ -129,7 +134,7 @@ class PaymentReconciler:
         Payments are reloaded for each page of the ledger, in order to recognize captures and refunds that are still in
         progress. Memory use grows by one integer per ledger entry.
         """
-        started, log = self.store.now(), LogReader(self.store, self.on_progress)
+        started, log = self.store.now(), LogReader(self.store, self.on_progress, on_damage=omit)
         pages: Iterable[Sequence[LedgerEntry]]
         if isinstance(self.statement, RecentOperations):
             pages, events = self.statement.entries(log), self.statement.events()
@@ -200,7 +205,7 @@ class ExportReconciler:
 
     def compare(self) -> Iterator[Difference]:
         """Yield differences for recorded payments, then for payments that exist only in the export."""
-        log = LogReader(self.store, self.on_progress)
+        log = LogReader(self.store, self.on_progress, on_damage=omit)
         by_reference = {reference: exported for exported in self.export for reference in exported.references}
         self._has_intent_ids = any(reference.startswith("pi_") for reference in by_reference)
         times = [exported.at for exported in by_reference.values()]
@@ -209,7 +214,7 @@ class ExportReconciler:
         oldest, newest, payments = min(times), max(times), dict.fromkeys(by_reference.values())
         unmatched = [payment for payment in payments if payment.has_money()]
         start = log.position_before(oldest - CLOCK_SKEW) if self.skip_older_events else 0
-        for reader, after in ((log, start), (LogReader(self.store, self.on_progress, up_to=start), 0)):
+        for reader, after in ((log, start), (LogReader(self.store, self.on_progress, up_to=start, on_damage=omit), 0)):
             for authorization in self._authorizations(reader, after):
                 yield from self._compare_payment(authorization, by_reference, oldest, newest)
             unmatched = [payment for payment in unmatched if payment not in self._matched]

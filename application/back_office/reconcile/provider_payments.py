@@ -5,15 +5,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from orderwright.application.back_office.reconcile.payments import GRACE_PERIOD, read_payments
+from orderwright.application.back_office.reconcile.payments import GRACE_PERIOD, read_payments, readable_payments
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
 from orderwright.application.pipeline.ports.providers import PaymentListing
 from orderwright.application.pipeline.ports.store import QueryStore, RecordedEvent
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.payment import DECIDER, Authorized, Payment
-from orderwright.domain.process import payment_stream
+from orderwright.domain.payment import Authorized, Payment
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment, compare
 from orderwright.domain.streams import order_of_key, require_order_id
@@ -42,7 +42,7 @@ class ProviderReconciler:
 
     def compare(self) -> Iterator[Difference]:
         """Yield differences for listed payments, then for payments that two orders share or that the provider lacks."""
-        log = LogReader(self.store, self.on_progress)
+        log = LogReader(self.store, self.on_progress, on_damage=omit)
         for page in self.provider.pages(self.since):
             self.compared += len(page)
             yield from self._compare_page(page)
@@ -57,7 +57,7 @@ class ProviderReconciler:
 
     def compare_changes(self, since: datetime) -> Iterator[Difference]:
         """Like `compare`, but only for the payments that changed on either side since then, however old they are."""
-        log = LogReader(self.store, self.on_progress)
+        log = LogReader(self.store, self.on_progress, on_damage=omit)
         recent = log.events("payment", after=log.position_before(since))
         events = read_payments(self.store, (require_order_id(recorded.stream) for recorded in recent))
         authorizations = list(self._authorizations(events))
@@ -97,11 +97,8 @@ class ProviderReconciler:
         return compare(actual, order_id, payment, now=now, grace_period=self.grace_period, others_disputed=disputed)
 
     def _load(self, order_ids: Iterable[str]) -> defaultdict[str, Payment]:
-        payments: defaultdict[str, Payment] = defaultdict(Payment)
-        for recorded in self.store.read({payment_stream(order_id): 0 for order_id in order_ids}):
-            order_id = require_order_id(recorded.stream)
-            payments[order_id] = DECIDER.evolve(payments[order_id], recorded.event)
-        return payments
+        histories = readable_payments(self.store, set(order_ids))
+        return defaultdict(Payment, {order_id: history.view.payment for order_id, history in histories.items()})
 
     def _authorizations(self, stored: Iterable[RecordedEvent]) -> Iterator[tuple[Authorized, str]]:
         """Yield each authorization with the order that owns its payment. Those of other gateways have no binding."""

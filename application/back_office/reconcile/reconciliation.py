@@ -21,7 +21,7 @@ from orderwright.application.back_office.reconcile.payments import (
 from orderwright.application.back_office.reconcile.provider_payments import ProviderReconciler
 from orderwright.application.back_office.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.application.pipeline.feed.reader import Progress
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.payment_bindings import PaymentBindings
 from orderwright.application.pipeline.ports.providers import PaymentListing
 from orderwright.application.pipeline.ports.store import QueryStore, StockStore
@@ -101,7 +101,7 @@ def reconcile_orders(store: HistoryStore, order_ids: Iterable[str]) -> Iterator[
     stocked_skus = {warehouse_and_sku(stream)[1] for stream in store.stock.versions()}
     reported = set[str]()
     for batch in batches(order_ids, ORDERS_PER_READ):
-        for view in read_views(store, sorted(set(batch) - reported)):
+        for view in readable_views(store, sorted(set(batch) - reported)).values():
             for difference in order_differences(view, stocked_skus):
                 reported.add(view.order_id)
                 yield difference

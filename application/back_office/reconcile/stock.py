@@ -9,14 +9,17 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import chain
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from orderwright.application.back_office.reconcile.payments import ORDERS_PER_READ
 from orderwright.application.back_office.stock.stock_csv import ColumnNames, KnownSkus, StockTable, skip_totals
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, omit
 from orderwright.application.pipeline.engine.stock_cache import StockCache
 from orderwright.application.pipeline.feed.reader import PAGE, LogReader, Progress
+from orderwright.application.pipeline.order_views import readable
 from orderwright.application.pipeline.ports.store import EventReader, QueryStore, RecordedEvent, StockStore
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain import stock as stocks
@@ -37,11 +40,11 @@ def reconcile_stock(
 
     A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
-    ledger, returns, first = StockReconciler(), ReturnReconciler(), LogReader(store, on_progress)
+    ledger, returns, first = StockReconciler(), ReturnReconciler(), LogReader(store, on_progress, on_damage=omit)
 
     def differences_after_reading(log: LogReader, after: int) -> Iterator[Difference]:
         for number, recorded in enumerate(log.events(after=after), 1):
-            ledger.read(recorded.stream, recorded.event)
+            _replay(ledger, recorded)
             returns.read(recorded.stream, recorded.event)
             if number % PAGE == 0:
                 ledger.flush()
@@ -49,7 +52,7 @@ def reconcile_stock(
         yield from returns.differences()
 
     if candidates := set(map(hash, differences_after_reading(first, 0))):
-        second = LogReader(store, on_progress)
+        second = LogReader(store, on_progress, on_damage=omit)
         yield from (item for item in differences_after_reading(second, first.end) if hash(item) in candidates)
 
 
@@ -120,7 +123,7 @@ class RecentStockReconciler:
         """Return the differences of these orders and streams, and the number of events of each order."""
         ledger, lengths = StockReconciler(), Counter[str]()
         for recorded in self._read_orders(orders):
-            ledger.read(recorded.stream, recorded.event)
+            _replay(ledger, recorded)
             lengths[require_order_id(recorded.stream)] += 1
             if isinstance(recorded.event, CHECKED_AFTER):
                 self.orders_to_check.add(require_order_id(recorded.stream))
@@ -145,12 +148,19 @@ class RecentStockReconciler:
             yield from (item for item in returns.differences() if (item.kind, item.subject) in candidates)
 
     def _events(self, since: datetime) -> Iterator[RecordedEvent]:
-        log = LogReader(self.store, self.on_progress)
+        log = LogReader(self.store, self.on_progress, on_damage=omit)
         return log.events(after=log.position_before(since))
 
     def _read_orders(self, order_ids: Iterable[str]) -> Iterator[RecordedEvent]:
         for batch in batches(sorted(order_ids), ORDERS_PER_READ):
-            yield from self.store.read_orders(batch)
+            yield from chain.from_iterable(readable(self.store, batch, lambda _, events: events).values())
+
+
+def _replay(ledger: StockReconciler, recorded: RecordedEvent) -> None:
+    try:
+        ledger.read(recorded.stream, recorded.event)
+    except KeyError:
+        omit(DamagedOrder(require_order_id(recorded.stream), "one of its events changes a parcel that does not exist"))
 
 
 def _order_of(recorded: RecordedEvent) -> str | None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from typing import Any, NamedTuple, get_args
 
 from orderwright.application.back_office.reports.outside_journal import OUTSIDE_EVENTS, Entry
@@ -10,7 +11,7 @@ from orderwright.application.back_office.reports.payments import PaymentRow, gat
 from orderwright.application.back_office.reports.period import Period
 from orderwright.application.back_office.reports.reshipped_cash import related_entries
 from orderwright.application.back_office.reports.sales import ORDERS_PER_READ
-from orderwright.application.pipeline.order_views import read_histories
+from orderwright.application.pipeline.order_views import readable
 from orderwright.application.pipeline.ports.encryption import Decryptor
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.queries.event_view import REDACTED
@@ -55,16 +56,19 @@ def movement_rows(store: HistoryStore, period: Period, *, decryptor: Decryptor =
     reads the order again only if those rows exceeded the memory limit, or if an event committed after the first read.
     """
     pending: dict[int, list[MovementRow]] = {}
+
+    def add_rows(page: Sequence[RecordedEvent], order_id: str, history: list[RecordedEvent]) -> None:
+        history = sorted(history, key=lambda recorded: recorded.position)
+        last = history[-1] if len(pending) < MAX_PENDING_EVENTS else page[-1]
+        positions = range(page[0].position, last.position + 1)
+        pending.update(_rows_by_position(store, order_id, history, positions, period, decryptor=decryptor))
+
     for page in read_history(store, _EVENTS, since=period.start, until=period.end):
         order_ids = {require_order_id(recorded.stream) for recorded in page if recorded.position not in pending}
         for batch in batches(order_ids, ORDERS_PER_READ):
-            for order_id, history in read_histories(store, batch).items():
-                history.sort(key=lambda recorded: recorded.position)
-                last = history[-1] if len(pending) < MAX_PENDING_EVENTS else page[-1]
-                positions = range(page[0].position, last.position + 1)
-                pending |= _rows_by_position(store, order_id, history, positions, period, decryptor=decryptor)
+            readable(store, batch, partial(add_rows, page))
         for recorded in page:
-            yield from pending.pop(recorded.position, ())  # a failover can have lost the event
+            yield from pending.pop(recorded.position, ())  # the order can be damaged, or lost in a failover
 
 
 def _rows_by_position(

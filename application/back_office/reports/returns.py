@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from orderwright.application.back_office.reports.period import Period
 from orderwright.application.back_office.reports.shop_refunds import returns_refunded_in_shop
-from orderwright.application.pipeline.order_views import read_histories, read_originals, view_of
+from orderwright.application.pipeline.order_views import read_originals, readable, view_of
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.queries.point_in_time import HistoryStore, read_history
 from orderwright.domain import returns
@@ -17,7 +17,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts.refund_outcome import RefundOutcome, refund_outcome
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
 from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
-from orderwright.domain.streams import order_id_of
+from orderwright.domain.streams import require_order_id
 from orderwright.domain.values import Units, major_units
 from orderwright.domain.variations import named_sku
 
@@ -61,15 +61,19 @@ class ReturnRow(NamedTuple):
 def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
     """Yield the period's rows, oldest first. Only one page of orders is in memory."""
     types = (*_RETURN_ACTIONS, ReturnReceived, ReturnSettled, ShopRefundRecorded)
+    in_shop: dict[int, dict[int, int]] = {}
+
+    def load(order_id: str, history: list[RecordedEvent]) -> OrderView:
+        in_shop.update(returns_refunded_in_shop(order_id, history))
+        return read_originals(store, view_of(order_id, history))
+
     for page in read_history(store, types, since=period.start, until=period.end):
-        order_ids = {recorded.stream: order_id_of(recorded.stream) or "" for recorded in page}
-        views = {}
-        in_shop: dict[int, dict[int, int]] = {}
-        for order_id, history in read_histories(store, list(set(order_ids.values()))).items():
-            views[order_id] = read_originals(store, view_of(order_id, history))
-            in_shop |= returns_refunded_in_shop(order_id, history)
+        in_shop.clear()
+        views = readable(store, {require_order_id(recorded.stream) for recorded in page}, load)
         for recorded in page:
-            view = views[order_ids[recorded.stream]]
+            view = views.get(require_order_id(recorded.stream))
+            if view is None:
+                continue
             refunds = in_shop.get(recorded.position, {})
             own = [] if isinstance(recorded.event, ShopRefundRecorded) else [recorded.event.number]
             for number in sorted({*own, *refunds}):

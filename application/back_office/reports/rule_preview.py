@@ -11,7 +11,8 @@ from orderwright.application.back_office.custom_steps.definition import CustomSt
 from orderwright.application.back_office.custom_steps.functions import select_steps
 from orderwright.application.back_office.orders.business_rules import HoldRule
 from orderwright.application.back_office.reports.period import Period
-from orderwright.application.pipeline.order_views import read_histories, view_of
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
+from orderwright.application.pipeline.order_views import History, readable, view_of
 from orderwright.application.pipeline.ports.encryption import KeyStore
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.queries.point_in_time import HistoryStore, read_history
@@ -52,13 +53,15 @@ class RulePreview:
     def orders(self, period: Period) -> Iterator[OrderPreview]:
         """Yield every order that was placed in the period, oldest first."""
         for page in read_history(self.store, [OrderPlaced], since=period.start, until=period.end):
-            histories = read_histories(self.store, [placed.event.order_id for placed in page])
+            histories = readable(self.store, [placed.event.order_id for placed in page], History.of)
             if self._needs_person():
                 self.keys().fetch({placed.event.person.owner for placed in page})
             for placed in page:
                 order_id = placed.event.order_id
                 preview = OrderPreview(decode_id(order_id), period.format_time(placed.recorded_at))
-                yield self._compare(preview, order_id, histories[order_id])
+                if order_id in histories:
+                    with omitting_damaged_key(order_id):
+                        yield self._compare(preview, order_id, histories[order_id].events)
 
     def _needs_person(self) -> bool:
         return any(step.when for step in self.steps)

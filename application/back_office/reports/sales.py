@@ -4,11 +4,12 @@ from collections.abc import Iterator
 from datetime import date
 from decimal import Decimal
 from functools import partial
+from itertools import chain
 from typing import NamedTuple
 
 from orderwright.application.back_office.reports.period import Period
 from orderwright.application.back_office.reports.sales_journal import SALES_EVENTS, Entry, entries
-from orderwright.application.pipeline.order_views import read_histories
+from orderwright.application.pipeline.order_views import readable
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.support.concurrency.batches import batches
@@ -56,17 +57,20 @@ class SalesRow(NamedTuple):
 
 def sales_rows(store: HistoryStore, period: Period) -> Iterator[SalesRow]:
     """Yield the period's rows, oldest first. Only the rows of one page of events are in memory."""
-    for page in read_history(store, SALES_EVENTS, since=period.start, until=period.end):
-        positions = {recorded.position for recorded in page}
-        order_ids = {require_order_id(recorded.stream) for recorded in page}
-        rows = [
-            _row(entry, recorded, view, period)
-            for batch in batches(order_ids, ORDERS_PER_READ)
-            for order_id, history in read_histories(store, batch).items()
-            for recorded, view, entry in entries(order_id, history)
-            if recorded.position in positions
+
+    def rows_of(positions: set[int], order_id: str, history: list[RecordedEvent]) -> list[SalesRow]:
+        found = entries(order_id, history)
+        return [
+            _row(entry, recorded, view, period) for recorded, view, entry in found if recorded.position in positions
         ]
-        yield from sorted(rows, key=lambda row: row.position)
+
+    for page in read_history(store, SALES_EVENTS, since=period.start, until=period.end):
+        build = partial(rows_of, {recorded.position for recorded in page})
+        order_ids = {require_order_id(recorded.stream) for recorded in page}
+        by_order = (
+            own for batch in batches(order_ids, ORDERS_PER_READ) for own in readable(store, batch, build).values()
+        )
+        yield from sorted(chain.from_iterable(by_order), key=lambda row: row.position)
 
 
 def _row(entry: Entry, recorded: RecordedEvent, view: OrderView, period: Period) -> SalesRow:

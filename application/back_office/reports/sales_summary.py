@@ -13,6 +13,7 @@ from orderwright.application.back_office.reports.movements import MovementRow, m
 from orderwright.application.back_office.reports.period import Period
 from orderwright.application.back_office.reports.sales import SalesRow, sales_rows
 from orderwright.application.back_office.reports.sales_journal import SALES_EVENTS
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import read_pages, type_names
 from orderwright.application.pipeline.ports.event_feed import EventFilter
 from orderwright.application.pipeline.queries.point_in_time import HistoryStore
@@ -115,9 +116,8 @@ def _count_events(store: HistoryStore, period: Period, now: datetime) -> Iterato
     while True:
         latest = min(until, now)
         since = latest - length if latest - period.start > length else period.start
-        for page in read_pages(
-            store.open_feed(), EventFilter(types=type_names(SALES_EVENTS), since=since, until=until)
-        ):
+        matching = EventFilter(types=type_names(SALES_EVENTS), since=since, until=until)
+        for page in read_pages(store.open_feed(), matching, on_damage=omit):
             count += len(page.events)
             yield count
         if since == period.start:

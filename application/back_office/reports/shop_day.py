@@ -1,20 +1,21 @@
 """Query the figures of the shop's day and its trend. The query time depends on recent and open orders, not on all."""
 
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from itertools import pairwise
+from typing import NamedTuple
 
 from orderwright.application.back_office.shipping.pick_list_pages import PickListFilter, PickListPages
-from orderwright.application.pipeline.order_views import view_of
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, collect_omitted, omit
+from orderwright.application.pipeline.order_views import readable, view_of
 from orderwright.application.pipeline.ports.open_amounts import OpenAmount
-from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
+from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections.query_interface import OrderFilter, PeriodTotal, ReadModelRouter
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.application.support.time_input import start_of_day
 from orderwright.domain.process.accounts.capture_amounts import gross_value, units_not_cancelled
-from orderwright.domain.streams import order_stream, require_order_id
+from orderwright.domain.streams import order_stream
 from orderwright.domain.values import Money
 
 TREND_DAYS = 14
@@ -51,7 +52,11 @@ class ShopDay:
     trends: list[Trend]
 
 
-History = list[list[PeriodTotal]]
+class History(NamedTuple):
+    """Past totals, with the orders that they lack, so that a cached copy can still name those."""
+
+    totals: list[list[PeriodTotal]]
+    omitted: Collection[DamagedOrder]
 
 
 def history(models: ReadModelRouter, store: EventReader, zone: tzinfo, now: datetime) -> History:
@@ -60,7 +65,8 @@ def history(models: ReadModelRouter, store: EventReader, zone: tzinfo, now: date
     length = timedelta(days=TREND_DAYS)
     periods = [(start_of_day(now.date() - 2 * length + timedelta(days=1), zone), now - length), *pairwise(starts)]
     totals = models.query(lambda read: [read.period_totals(*period) for period in periods], models=["order_summary"])
-    return [_with_partly_cancelled(store, rows) for rows in totals]
+    with collect_omitted() as omitted:
+        return History([_with_partly_cancelled(store, rows) for rows in totals], omitted.values())
 
 
 def shop_day(
@@ -76,7 +82,9 @@ def shop_day(
     local = now.astimezone(zone)
     day = local.date()
     minute = local.minute - local.minute % HISTORY_REFRESH_MINUTES
-    earlier, *days = past(local.replace(minute=minute, second=0, microsecond=0))
+    (earlier, *days), omitted = past(local.replace(minute=minute, second=0, microsecond=0))
+    for failure in omitted:
+        omit(failure)
     start, end = start_of_day(day, zone), start_of_day(day + timedelta(days=1), zone)
     totals, backorders, unpaid = models.query(
         lambda read: (read.period_totals(start, end), read.count_backordered(), read.open_amounts(OrderFilter())),
@@ -109,11 +117,7 @@ def _with_partly_cancelled(store: EventReader, rows: Sequence[PeriodTotal]) -> l
 def _current_totals(store: EventReader, order_ids: Sequence[str]) -> Iterator[int]:
     """Yield the price of what each order still contains. Only the order's own stream affects it."""
     for batch in batches(order_ids, ORDERS_PER_READ):
-        histories = defaultdict[str, list[RecordedEvent]](list)
-        for recorded in store.read({order_stream(order_id): 0 for order_id in batch}):
-            histories[require_order_id(recorded.stream)].append(recorded)
-        for order_id, events in histories.items():
-            view = view_of(order_id, events)
+        for view in readable(store, batch, view_of, streams=map(order_stream, batch)).values():
             yield gross_value(view.placed, units_not_cancelled(view))
 
 

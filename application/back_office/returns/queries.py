@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from orderwright.application.pipeline.order_views import read_originals, read_views, view_of
+from orderwright.application.pipeline.order_views import read_originals, readable_views, view_of
 from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
 from orderwright.application.pipeline.projections.query_interface import ReadModels
 from orderwright.application.pipeline.queries.point_in_time import order_events
@@ -77,10 +77,10 @@ class ReturnsQuery:
     ) -> Iterator[tuple[int, ReturnEntry]]:
         """Yield returns with their positions, latest status change first. `before` is the last position seen."""
         while limit > 0 and (page := self.models.returns(status, before=before, limit=min(limit, PAGE))):
-            views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
+            views = readable_views(self.store, {row[0] for row in page})
             for order_id, number, position in page:
-                entry = return_entry(views[order_id], number)
-                if status is None or status == entry.status:  # the read model may lag
+                entry = return_entry(views[order_id], number) if order_id in views else None
+                if entry and status in {None, entry.status}:  # the read model may lag
                     yield position, entry
                     limit -= 1
             before = page[-1][2]

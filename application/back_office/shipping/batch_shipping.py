@@ -12,6 +12,7 @@ import re
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from hashlib import sha256
@@ -31,11 +32,12 @@ from orderwright.application.pipeline.commands.command import CommandContext, Tr
 from orderwright.application.pipeline.commands.handler import CommandHandler, command_id
 from orderwright.application.pipeline.commands.result import CAPTURE, CommandResult, Effect, Status
 from orderwright.application.pipeline.commands.shared_commit import KeyedCommand, execute_all
-from orderwright.application.pipeline.order_views import read_histories, view_of
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
+from orderwright.application.pipeline.order_views import History, order_exists, read_each
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain import fulfillment as fulfillments
-from orderwright.domain.errors import CommandRefused, reason_text
+from orderwright.domain.errors import CommandRefused, DamagedKey, reason_text
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
@@ -143,14 +145,18 @@ class BatchShipper:
         if len(shipments) > MAX_SHIPMENTS:
             raise CommandRefused(f"a batch is limited to {MAX_SHIPMENTS:,} parcels; split the batch")
         shipments, ambiguous = self._with_order_ids(shipments)
-        histories = self._read_histories(shipment.order_id for shipment in shipments)
-        views = {order_id: view_of(encode_id(order_id), events) for order_id, events in histories.items()}
+        found = self._read_histories(shipment.order_id for shipment in shipments)
+        histories = {order_id: each.events for order_id, each in found.items() if isinstance(each, History)}
+        views = {order_id: each.view for order_id, each in found.items() if isinstance(each, History)}
         labels = _Labels(histories, shipments)
         plans = []
         for index, shipment in enumerate(shipments):
             if index in ambiguous:
                 code = None if shipment.order_id else "not_found"
                 plans.append(PlannedShipment(shipment, ambiguous[index], code=code))
+                continue
+            if shipment.order_id not in views:
+                plans.append(PlannedShipment(shipment, str(found[shipment.order_id])))
                 continue
             try:
                 plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
@@ -186,12 +192,12 @@ class BatchShipper:
                 yield next(outcomes)
 
     def is_order(self, order_id: str) -> bool:
-        return bool(self.handler.store.read_orders([encode_id(order_id)]))
+        return order_exists(self.handler.store, encode_id(order_id))
 
-    def _read_histories(self, order_ids: Iterable[str]) -> dict[str, list[RecordedEvent]]:
-        histories: dict[str, list[RecordedEvent]] = {}
+    def _read_histories(self, order_ids: Iterable[str]) -> dict[str, History | DamagedOrder]:
+        histories: dict[str, History | DamagedOrder] = {}
         for page in batches(order_ids, _PAGE_SIZE):
-            found = read_histories(self.handler.store, sorted(set(map(encode_id, page))))
+            found = read_each(self.handler.store, sorted(set(map(encode_id, page))), History.of)
             histories |= {order_id: found[encode_id(order_id)] for order_id in page}
         return histories
 
@@ -270,9 +276,11 @@ class BatchShipper:
                     plans[index] = PlannedShipment(row, f"{reason}, {advice}")
 
     def _route(self, view: OrderView, number: int) -> tuple[str, ...]:
-        """Return the warehouse and the address, ignoring case and spacing. An erased address equals no other."""
+        """Return the warehouse and the address, ignoring case and spacing. An unreadable address equals no other."""
         keys = self.handler.key_store
-        person = keys.decrypt_person(view.placed.person) if keys else None
+        person = None
+        with suppress(DamagedKey):
+            person = keys.decrypt_person(view.placed.person) if keys else None
         warehouse = view.fulfillments[number].warehouse()
         if person is None:
             return warehouse, view.order_id

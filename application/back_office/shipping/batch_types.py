@@ -45,7 +45,7 @@ class Selection:
 
 @dataclass(frozen=True, slots=True)
 class SkippedParcel(PublicModel):
-    """A parcel that is not in the file. `number` is None if the order does not exist or has no parcels."""
+    """A parcel that is not in the file. `number` is None if the order does not exist, is damaged or has no parcels."""
 
     order_id: str
     number: int | None

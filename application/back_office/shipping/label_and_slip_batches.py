@@ -25,7 +25,8 @@ from orderwright.application.back_office.shipping.packing_slips import Slip, ren
 from orderwright.application.back_office.shipping.pick_list import PickListQuery, order_texts, pick_list_entry
 from orderwright.application.back_office.shipping.printing import record_printed
 from orderwright.application.pipeline.commands.stock_command import check_warehouse
-from orderwright.application.pipeline.order_views import read_histories, view_of
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, collect_omitted, naming_order
+from orderwright.application.pipeline.order_views import History, read_each, view_of
 from orderwright.application.pipeline.ports.store import EventStore, RecordedEvent
 from orderwright.application.pipeline.queries.point_in_time import order_events
 from orderwright.application.pipeline.settings.startup_settings import Settings
@@ -286,28 +287,34 @@ class PrintBatchBuilder:
         """Return each selected parcel once, those that do not exist, and whether the pick list continues."""
         requested: list[tuple[str, int | None]] = [(validate_id(text, "order_id"), None) for text in selection.orders]
         requested += map(parse_parcel, selection.parcels)
+        skipped: list[SkippedParcel] = []
         has_more = False
         if selection.warehouse:
             check_warehouse(selection.warehouse)
         if selection.pick_list:
             unprinted = document if selection.unprinted else None
-            entries = self.pick_list.waiting(
-                warehouse=selection.warehouse, limit=selection.limit + 1, unprinted=unprinted
-            )
-            waiting = list(entries)
+            with collect_omitted() as omitted:
+                limit = selection.limit + 1
+                waiting = list(self.pick_list.waiting(warehouse=selection.warehouse, limit=limit, unprinted=unprinted))
+            skipped += [SkippedParcel(decode_id(key), None, str(failure)) for key, failure in omitted.items()]
             requested += [(entry.order_id, entry.parcel) for entry in waiting[: selection.limit]]
             has_more = len(waiting) > selection.limit
-        histories = read_histories(self.store, list(dict.fromkeys(encode_id(order_id) for order_id, _ in requested)))
-        views = {order_id: view_of(order_id, events) for order_id, events in histories.items()}
+        histories = read_each(self.store, {encode_id(order_id) for order_id, _ in requested}, History.of)
+        views = [history.view for history in histories.values() if isinstance(history, History)]
+        self.documents.key_store.fetch(view.placed.person.owner for view in views if view.order.placed)
         found = {}
-        skipped = []
         for order_id, requested_number in dict.fromkeys(requested):
-            view = views[encode_id(order_id)]
-            events = histories[view.order_id]
+            history = histories[encode_id(order_id)]
+            if isinstance(history, DamagedOrder):
+                skipped.append(SkippedParcel(order_id, requested_number, str(history)))
+                continue
+            view, events = history
             if not events:
                 skipped.append(SkippedParcel(order_id, requested_number, f"there is no order {order_id}"))
                 continue
             try:
+                with naming_order(order_id):  # every document needs the customer's key
+                    self.documents.key_store.decrypt(view.placed.person)
                 for number in _current_parcels(view) if requested_number is None else [requested_number]:
                     require_parcel(view, number)
                     if not (selection.unprinted and is_printed(view, number, document)):
@@ -315,6 +322,8 @@ class PrintBatchBuilder:
             except CommandRefused as error:
                 reason = error.reason if error.field == "parcel" else str(error)
                 skipped.append(SkippedParcel(order_id, requested_number, reason))
+            except DamagedOrder as error:
+                skipped.append(SkippedParcel(order_id, requested_number, str(error)))
         check_batch_size(len(found))
         return list(found.values()), skipped, has_more
 

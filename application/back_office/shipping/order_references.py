@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from orderwright.application.pipeline.order_views import view_of
+from orderwright.application.pipeline.order_views import order_exists, view_of
 from orderwright.application.pipeline.ports.store import EventStore
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -33,7 +33,7 @@ class OrderReferences:
         if not numbered:
             return reference
         own_id = encode_id(reference)
-        orders = sorted({*numbered, own_id} if self._store.read_orders([own_id]) else numbered)
+        orders = sorted({*numbered, own_id} if order_exists(self._store, own_id) else numbered)
         if len(orders) > 1:
             orders = [order_id for order_id in orders if not self._is_long_finished(order_id)] or orders
         if len(orders) > 1:
@@ -49,7 +49,7 @@ class OrderReferences:
         orders = set(self._by_number.get(reference.removeprefix("#"), ()))
         with suppress(CommandRefused):
             own_id = encode_id(validate_id(reference))
-            if self._store.read_orders([own_id]):
+            if order_exists(self._store, own_id):
                 orders.add(own_id)
         return set(map(decode_id, orders))
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.back_office.shipping.commands import DeliveryOutcome, RecordDelivery
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections.attention_rows import AttentionRows, PageRequest, Position
 from orderwright.application.support.concurrency.batches import batches
@@ -55,10 +55,10 @@ def still_in_transit(
     """Yield each parcel with its cash on delivery. Omit those with an outcome that the read model does not have yet."""
     for batch in batches(parcels, ORDERS_PER_READ):
         order_ids = sorted({encode_id(parcel.order_id) for parcel in batch})
-        views = {view.order_id: view for view in read_views(store, order_ids)}
+        views = readable_views(store, order_ids)
         for parcel in batch:
-            view = views[encode_id(parcel.order_id)]
-            if view.fulfillments[parcel.number].under_way():
+            view = views.get(encode_id(parcel.order_id))
+            if view and view.fulfillments[parcel.number].under_way():
                 yield parcel, cash_of(view, parcel.number)
 
 

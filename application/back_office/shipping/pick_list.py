@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 from orderwright.application.back_office.shipping.barcodes import find_parcel
 from orderwright.application.back_office.stock.products import ProductQuery
-from orderwright.application.pipeline.order_views import read_views, view_of
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
+from orderwright.application.pipeline.order_views import readable_views, view_of
 from orderwright.application.pipeline.ports.encryption import REDACTED_PLACEHOLDER, Decryptor, KeyStore
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections.attention_rows import PageRequest
@@ -140,14 +141,16 @@ class PickListQuery:
                 warehouse=warehouse, after=after, limit=PAGE if unprinted else min(limit, PAGE), ready=ready
             )
         ):
-            order_ids = list({order_id for order_id, _, _ in page})
-            views = {view.order_id: view for view in read_views(self.store, order_ids)}
+            views = readable_views(self.store, {order_id for order_id, _, _ in page})
             for order_id, number, _ in page:
-                view = views[order_id]
+                view = views.get(order_id)
+                if view is None:
+                    continue
                 is_wanted = unprinted is None or printouts.awaits_printing(view, number, unprinted)
                 if limit > 0 and is_wanted and is_listed(view, number, ready=ready):
-                    yield pick_list_entry(view, number, keys)
-                    limit -= 1
+                    with omitting_damaged_key(order_id):
+                        yield pick_list_entry(view, number, keys)
+                        limit -= 1
             _, last_number, last_position = page[-1]
             after = (last_position, last_number)
 
@@ -163,7 +166,7 @@ class PickListQuery:
         order_ids = list(dict.fromkeys([*(item.order_id for item in reversed(items)), *hidden]))
         parcels: list[ParcelToPull] = []
         for start in range(0, len(order_ids), PAGE):
-            for view in read_views(self.store, order_ids[start : start + PAGE]):
+            for view in readable_views(self.store, order_ids[start : start + PAGE]).values():
                 parcels += parcels_to_pull(view)
         return [parcel for parcel in parcels if warehouse in {None, parcel.warehouse}]
 

@@ -23,7 +23,9 @@ from orderwright.application.back_office.shipping.pick_list import (
     packing_entry,
     pick_list_entry,
 )
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
+from orderwright.application.pipeline.order_views import readable_views
+from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.fulfillment import Document, Fulfillment
 from orderwright.domain.order.events import Service
 from orderwright.domain.process.core.order_view import OrderView
@@ -111,7 +113,7 @@ class PickListPages:
         self._order_versions = order_versions
         self._lock = threading.Lock()
         self._listed: Sequence[tuple[str, int]] = ()
-        self._versions: Mapping[str, str] = {}
+        self._versions: dict[str, str] = {}
         self._keys: dict[str, dict[int, _Keys]] = {}
 
     def page(
@@ -182,9 +184,9 @@ class PickListPages:
         """Reload the orders that changed, and return the read model's parcels, oldest first."""
         listed = [(order_id, number) for order_id, number, _ in self._query.models.picking(limit=sys.maxsize)]
         versions = self._order_versions(list({order_id for order_id, _ in listed}))
-        for _ in self._load([order_id for order_id in versions if versions[order_id] != self._versions.get(order_id)]):
-            pass
-        self._versions = versions
+        changed = [order_id for order_id in versions if versions[order_id] != self._versions.get(order_id)]
+        damaged = set(changed).difference(view.order_id for view in self._load(changed))
+        self._versions = {order_id: version for order_id, version in versions.items() if order_id not in damaged}
         self._listed = listed
         self._keys = defaultdict(dict, {order_id: self._keys[order_id] for order_id in versions})
         return listed
@@ -194,13 +196,23 @@ class PickListPages:
         return [keys for order_id, parcel in listed if (keys := self._keys[order_id].get(parcel))]
 
     def _load(self, order_ids: Sequence[str]) -> Iterator[OrderView]:
-        """Read these orders, and store the sort and filter values of their listed parcels."""
-        for start in range(0, len(order_ids), _ORDERS_PER_READ):
-            views = read_views(self._query.store, order_ids[start : start + _ORDERS_PER_READ])
-            self._query.keys().fetch(view.placed.person.owner for view in views)
-            for view in views:
-                self._keys[view.order_id] = {n: self._keys_of(view, n) for n in view.fulfillments if is_listed(view, n)}
-                yield view
+        """Read these orders, and store the sort and filter values of their listed parcels.
+
+        A damaged order has neither values nor a version, so every request reads it again, and names it.
+        """
+        for batch in batches(order_ids, _ORDERS_PER_READ):
+            views = readable_views(self._query.store, batch)
+            self._query.keys().fetch(view.placed.person.owner for view in views.values())
+            for order_id in batch:
+                version = self._versions.pop(order_id, "")
+                self._keys[order_id] = {}
+                if view := views.get(order_id):
+                    with omitting_damaged_key(order_id):
+                        self._keys[order_id] = {
+                            n: self._keys_of(view, n) for n in view.fulfillments if is_listed(view, n)
+                        }
+                        self._versions[order_id] = version
+                        yield view
 
     def _keys_of(self, view: OrderView, number: int) -> _Keys:
         entry = pick_list_entry(view, number, self._query.keys())

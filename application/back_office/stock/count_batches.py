@@ -11,6 +11,7 @@ from orderwright.application.pipeline.commands.result import CommandResult, Effe
 from orderwright.application.pipeline.commands.stock_changes import needs_orders
 from orderwright.application.pipeline.commands.stock_command import BATCH_SIZE, StockBatch, StockContext
 from orderwright.application.pipeline.commands.stock_handler import StockHandler
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock.counts import is_large_loss
@@ -130,6 +131,9 @@ def _record_one(sku: CountedSku, execute: Callable[[CountStock], CommandResult])
         result = execute(sku.command)
     except CommandRefused as refusal:
         sku.refusal = refusal.with_traceback(None)
+        return
+    except DamagedOrder as error:  # the count would take units from that order
+        sku.refusal = CommandRefused(str(error))
         return
     sku.difference = sum(change.quantity for change in result.effect.stock)
     sku.notice = result.notice

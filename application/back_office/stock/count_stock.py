@@ -8,6 +8,8 @@ from typing import NamedTuple, Self
 
 from orderwright.application.pipeline.commands.stock_command import StockContext, StockPlan, StockQuantityCommand
 from orderwright.application.pipeline.commands.validation import not_negative
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
+from orderwright.application.pipeline.order_views import History, read_each
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import stock as stocks
@@ -16,7 +18,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.stock.counts import Comparison, compare
 from orderwright.domain.stock.transfers import count_notice
-from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
+from orderwright.domain.streams import fulfillment_stream, require_order_id, split_fulfillment_id
 from orderwright.domain.text import Text, product
 from orderwright.domain.values import by_sku
 
@@ -102,8 +104,8 @@ class CountHistory:
         # Units that a parcel released in the month before a count may still be in its box.
         released_since = {count.stream(): self._at(count) - MAX_AGE for count in current if not count.packed_included}
         self._released = store.stock.released_parcels(released_since) if released_since else {}
-        streams = {_parcel_stream(name): 0 for count in current for name in self._parcel_ids(count)}
-        self._parcel_events = _by_stream(store.read(streams) if streams else ())
+        streams = {_parcel_stream(name) for count in current for name in self._parcel_ids(count)}
+        self._orders = read_each(store, set(map(require_order_id, streams)), History.of, streams=streams)
 
     def assess(self, count: CountStock) -> Assessment:
         """Compare a count with the records. Raises `CommandRefused` if it cannot be applied even when confirmed."""
@@ -191,7 +193,11 @@ class CountHistory:
 
     def _parcel_at(self, name: str, at: datetime) -> fulfillments.Fulfillment:
         """Return the parcel as it was at `at`. One that was created later is returned as just created."""
-        rows = self._parcel_events.get(_parcel_stream(name), ())
+        stream = _parcel_stream(name)
+        history = self._orders[require_order_id(stream)]
+        if isinstance(history, DamagedOrder):
+            raise CommandRefused(f"the count may include packed units of an order, and {history}")
+        rows = (row for row in history.events if row.stream == stream)
         return fulfillments.DECIDER.fold(row.event for row in rows if row.recorded_at <= at or row.version == 1)
 
     def _packed_units(self, count: CountStock, at: datetime) -> int:

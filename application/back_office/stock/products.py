@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from orderwright.application.back_office.stock.queries import StockQuery
 from orderwright.application.pipeline.bundles.stock import bundle_levels
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.bundles import BundleStore
 from orderwright.application.pipeline.ports.product_catalog import ProductCatalog
 from orderwright.application.pipeline.ports.store import EventReader
@@ -99,7 +99,7 @@ class ProductQuery:
 
     def names_in_orders(self, order_ids: Iterable[str]) -> dict[str, dict[str, str]]:
         """Return the names that these orders' own lines have, by order ID and SKU."""
-        views = read_views(self.store, [encode_id(order_id) for order_id in set(order_ids)])
+        views = readable_views(self.store, map(encode_id, set(order_ids))).values()
         return {decode_id(view.order_id): line_names(view) for view in views if view.order.placed}
 
     def named(self, views: Sequence[OrderView]) -> list[OrderView]:

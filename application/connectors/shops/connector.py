@@ -245,8 +245,10 @@ class ShopConnector:
         """Yield the orders that have changed in Orderwright, with the position up to which they are complete."""
         position = feed.checkpoint(subscription_name(self.name))
         if position is not None:
-            for page in read_pages(feed, _OWN_CHANGES, after=position):
-                yield list({require_order_id(event.stream) for event in page.events}), page.position
+            # The order of an undecodable event has changed too. Its own synchronization reports the damage.
+            for page in read_pages(feed, _OWN_CHANGES, after=position, on_damage=lambda _: None):
+                changed = {require_order_id(event.stream) for event in page.events}
+                yield list(changed.union(failure.order_id for failure in page.damaged)), page.position
 
 
 def _needs_sweep(cursor: ShopCursor) -> bool:

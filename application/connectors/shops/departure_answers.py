@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from orderwright.application.connectors.shops.departed_goods import ConfirmGoodsLeft, without_question_holds
 from orderwright.application.pipeline.commands.command import CommandContext, OrderCommand
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.pipeline.projections.attention_rows import AttentionRows, PageRequest, Position
 from orderwright.domain.order import HoldReleased
@@ -39,7 +39,7 @@ def asked_orders(rows: AttentionRows, store: EventReader) -> Iterator[OrderView]
     while page := rows.order_items().page(PageRequest(kind=Kind.SHOP_CHANGE, limit=PAGE_SIZE, after=after)):
         order_ids = {row.order_id for row in page} - seen
         seen |= order_ids
-        for view in read_views(store, sorted(order_ids)) if order_ids else ():
+        for view in readable_views(store, sorted(order_ids)).values():
             if departure_questions(view) and not _needs_review(view):
                 yield view
         after = Position(page[-1].since, page[-1].order_id, page[-1].key)

@@ -1,7 +1,7 @@
 """Apply each order that was read from a shop: update an imported one, and act on `import_decision` for any other."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, timedelta
@@ -34,7 +34,7 @@ from orderwright.application.pipeline.intake.imported_orders import (
     times_conflict,
 )
 from orderwright.application.pipeline.intake.outcomes import Accepted, Refused
-from orderwright.application.pipeline.order_views import PAGE, read_views
+from orderwright.application.pipeline.order_views import PAGE, read_each, read_views, view_of
 from orderwright.application.pipeline.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
 from orderwright.application.pipeline.settings.shop_settings import ShopSettings
 from orderwright.application.pipeline.submission import OrderSubmission, Refusal
@@ -146,7 +146,7 @@ class ShopOrders:
     def unlinked(self, store: ShopStore) -> Iterator[str]:
         """Yield the shop's ID of each unshipped order of this platform that came from a file or a former connection."""
         for page in batches(store.unshipped_orders(), PAGE):
-            views = read_views(self._handler.store, page)
+            views = self._undamaged(page)  # each sweep looks again
             known = {row.shop_order_id for row in store.rows(self._name, [view.placed.shop_order_id for view in views])}
             for view in views:
                 placed = view.placed
@@ -163,7 +163,7 @@ class ShopOrders:
         if self._is_url_verified:
             return
         ids = {row.order_id: row.shop_order_id for row in store.latest_imports(self._name, _URL_SAMPLE)}
-        views = read_views(self._handler.store, list(ids))
+        views = self._undamaged(ids)
         reads = {ids[view.order_id]: read for view in views if (read := view.process.shop.last_read) and read.url}
         pages = tuple(f"{self._settings.url.rstrip('/')}/{path}/" for path in ("wp-admin", "admin"))
         if reads and not any(read.url.startswith(pages) for read in reads.values()):
@@ -234,6 +234,10 @@ class ShopOrders:
             ids[order.id] = encode_id(imported.stored_id(self._import_id(order), reference))
         views = {view.order_id: view for view in read_views(self._handler.store, list(ids.values()))} if ids else {}
         return {shop_id: views[order_id] for shop_id, order_id in ids.items() if views[order_id].order.placed}
+
+    def _undamaged(self, order_ids: Iterable[str]) -> list[OrderView]:
+        views = read_each(self._handler.store, order_ids, view_of)
+        return [view for view in views.values() if isinstance(view, OrderView)]
 
     def _link(self, row: ShopOrderRow, order: OrderSnapshot, view: OrderView) -> Outcome:
         """Connect a shop's order to the stored order that has its ID, unless that one came from elsewhere."""

@@ -18,9 +18,10 @@ from orderwright.application.pipeline.commands.command import OrderCommand
 from orderwright.application.pipeline.commands.event_writer import wake_ups_for
 from orderwright.application.pipeline.commands.handler import CommandHandler
 from orderwright.application.pipeline.commands.result import CommandResult
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, naming_order
 from orderwright.application.pipeline.engine.optimistic_stock import has_queue, rebase
 from orderwright.application.pipeline.engine.stock_cache import StockCache
-from orderwright.application.pipeline.order_views import read_histories, view_of
+from orderwright.application.pipeline.order_views import History, read_each
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain.errors import CommandRefused, VersionConflict
@@ -57,9 +58,12 @@ def _next_of_each_order(part: Sequence[KeyedCommand], done: Mapping[int, object]
 
 def _execute_alone(handler: CommandHandler, item: KeyedCommand, actor: str) -> CommandResult | CommandRefused:
     try:
-        return handler.execute(item.command, actor=actor, key=item.key)
+        with naming_order(item.command.order_id):
+            return handler.execute(item.command, actor=actor, key=item.key)
     except CommandRefused as refusal:
         return refusal
+    except DamagedOrder as error:
+        return CommandRefused(str(error))
     except VersionConflict:
         return CommandRefused("other requests kept changing the same order or stock; try again")
 
@@ -72,14 +76,15 @@ def _execute_together(
         return {}
     store = handler.store
     order_ids = {index: encode_id(item.command.order_id) for index, item in items.items()}
-    histories = read_histories(store, list(order_ids.values()))
-    views = {}
+    histories = read_each(store, order_ids.values(), History.of)
+    loaded = {}
     streams: dict[int, set[str]] = {}
     for index, order_id in order_ids.items():
-        view = views[index] = view_of(order_id, histories[order_id])
-        if view.order.placed:
+        history = histories[order_id]
+        if isinstance(history, History) and history.view.order.placed:
+            loaded[index] = history
             with suppress(CommandRefused):
-                streams[index] = items[index].command.stock_streams(view)
+                streams[index] = items[index].command.stock_streams(history.view)
     all_streams = set[str]().union(*streams.values())
     cache = StockCache(store.stock, store.now)
     cache.read(all_streams)
@@ -90,9 +95,8 @@ def _execute_together(
     for index, own_streams in streams.items():
         command, key = items[index]
         book = cache.book(own_streams)
-        decided = handler.decide_without_locks(
-            command, views[index], histories[order_ids[index]], book, actor=actor, key=key
-        )
+        view, events = loaded[index]
+        decided = handler.decide_without_locks(command, view, events, book, actor=actor, key=key)
         if decided and all(isinstance(event, StockShipped) for stream, event in decided[1].events if stream in book):
             results[index], request = decided
             requests.append(request)

@@ -74,8 +74,7 @@ class DecisionContext:
 
     def read_error(self, record: DeadLetterRecord) -> str:
         """Return the error that blocks all decisions on this dead letter, or "" if its order is readable."""
-        error = self.unreadable.get(record.run.order_id) if record.run else None
-        return f"the dead letter's order cannot be read: {error}" if error else ""
+        return self.unreadable.get(record.run.order_id, "") if record.run else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

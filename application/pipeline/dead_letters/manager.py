@@ -16,6 +16,7 @@ from datetime import datetime, timedelta
 from itertools import groupby
 
 from orderwright.application.pipeline.commands.result import EffectChanged
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.dead_letters import decisions
 from orderwright.application.pipeline.dead_letters.decisions import Change, DecisionContext, Operator, Outcome, Plan
 from orderwright.application.pipeline.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
@@ -25,7 +26,7 @@ from orderwright.application.pipeline.engine.batch_processor import Transactiona
 from orderwright.application.pipeline.engine.loaded_order import LoadedOrder
 from orderwright.application.pipeline.engine.stock_cache import StockCache
 from orderwright.application.pipeline.engine.wakeups import SendWakeUps
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import read_each, read_originals, view_of
 from orderwright.application.pipeline.ports.dead_letters import (
     DeadLetterGroup,
     DeadLetterRecord,
@@ -41,7 +42,7 @@ from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
-from orderwright.domain.errors import CommandRefused, NotFound, Poison
+from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.event import TimelineEvent, summary_text
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
@@ -360,23 +361,14 @@ class DeadLetterManager:
 
     def _load_context(self, records: Sequence[DeadLetterRecord]) -> DecisionContext:
         orders = sorted({record.run.order_id for record in records if record.run})
-        views, unreadable = self._load_orders(orders)
-        loaded = {view.order_id: LoadedOrder.of(view, self.policy) for view in views}
+        views = read_each(self.store, orders, lambda name, events: read_originals(self.store, view_of(name, events)))
+        unreadable = {order_id: str(view) for order_id, view in views.items() if isinstance(view, DamagedOrder)}
+        loaded = {
+            key: LoadedOrder.of(view, self.policy) for key, view in views.items() if not isinstance(view, DamagedOrder)
+        }
         streams = {dead_letter_stream(record.id): 0 for record in records}
         versions = {recorded.stream: recorded.version for recorded in self.store.read(streams)} if streams else {}
         return DecisionContext(now=self.store.now(), orders=loaded, versions=versions, unreadable=unreadable)
-
-    def _load_orders(self, orders: Sequence[str]) -> tuple[list[processes.OrderView], dict[str, str]]:
-        """Return the readable orders and an error for each unreadable one, which must not block the rest."""
-        try:
-            return (read_views(self.store, orders) if orders else []), {}
-        except Poison as error:
-            if len(orders) == 1:
-                return [], {orders[0]: str(error)}
-        parts = [self._load_orders([order_id]) for order_id in orders]
-        views = [view for readable, _ in parts for view in readable]
-        errors = {order_id: reason for _, unreadable in parts for order_id, reason in unreadable.items()}
-        return views, errors
 
     def _dry_run(self, record: DeadLetterRecord, context: DecisionContext) -> DryRunResult:
         if record.run is None:

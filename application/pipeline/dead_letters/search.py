@@ -9,10 +9,12 @@ A decrypted error has its own group ID. That is a keyed hash, so a URL or a log 
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import NamedTuple
 
+from orderwright.application.pipeline.damaged_orders import omitting_damaged_key
+from orderwright.application.pipeline.order_views import readable
 from orderwright.application.pipeline.ports.dead_letters import (
     DeadLetterGroup,
     DeadLetterRecord,
@@ -21,8 +23,8 @@ from orderwright.application.pipeline.ports.dead_letters import (
     FilterTerm,
 )
 from orderwright.application.pipeline.ports.encryption import REDACTED_PLACEHOLDER, KeyStore
-from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
-from orderwright.domain.errors import Misconfigured, Poison
+from orderwright.application.pipeline.ports.store import EventReader
+from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.personal import CustomerIdentity, Note, Sealed
 from orderwright.domain.process import ServiceMessageReceived, process_stream
@@ -92,7 +94,12 @@ class DeadLetterSearch:
             return list(records)
         notes = self._notes(encrypted)
         keys.fetch(note.owner for note in notes.values() if isinstance(note, Sealed))
-        return [_decrypted(record, notes[record.id], keys) if record.id in notes else record for record in records]
+        decrypted = list(records)
+        for index, record in enumerate(records):
+            if record.run and record.id in notes:
+                with omitting_damaged_key(record.run.order_id):
+                    decrypted[index] = _decrypted(record, notes[record.id], keys)
+        return decrypted
 
     def _scan(self, terms: Sequence[FilterTerm], after: int = 0) -> Iterator[DeadLetterRecord]:
         while page := self.dead_letters.page(Filter(tuple(terms)), after=after, limit=PAGE_SIZE):
@@ -111,19 +118,15 @@ class DeadLetterSearch:
         """Return the last message that each job received before it failed, by dead letter ID."""
         by_job = {(process_stream(record.run.order_id), *record.run[1:]): record for record in records if record.run}
         notes = {}
-        for recorded in self._read([job[0] for job in by_job]):
+        order_ids = {record.run.order_id for record in records if record.run}
+        histories = readable(self.store, order_ids, lambda _, events: events, streams=map(process_stream, order_ids))
+        for recorded in chain.from_iterable(histories.values()):
             event = recorded.event
             if isinstance(event, ServiceMessageReceived):
                 record = by_job.get((recorded.stream, event.step, event.part, event.ordinal))
                 if record and recorded.recorded_at <= record.died_at:
                     notes[record.id] = event.note
         return notes
-
-    def _read(self, streams: Sequence[str]) -> Sequence[RecordedEvent]:
-        """Read the streams, except damaged ones, which must not hide the other dead letters."""
-        with suppress(Poison):
-            return self.store.read(dict.fromkeys(streams, 0))
-        return [recorded for stream in streams for recorded in self._read([stream])] if len(streams) > 1 else []
 
 
 def needs_error_text(term: FilterTerm) -> bool:

@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import LogReader, Progress
-from orderwright.application.pipeline.order_views import PAGE, read_views
+from orderwright.application.pipeline.order_views import PAGE, read_views, readable_views
 from orderwright.application.pipeline.ports.store import EventReader
 from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain import process as processes
@@ -78,13 +79,13 @@ def find_stuck_orders(
 
 
 def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[OrderView]]:
-    """Yield all orders in pages, oldest first."""
-    log = LogReader(store, on_progress)
+    """Yield all orders in pages, oldest first. A damaged order is omitted."""
+    log = LogReader(store, on_progress, on_damage=omit)
     for page in log.pages("order", size=PAGE):
         placed = [recorded.event.order_id for recorded in page if isinstance(recorded.event, OrderPlaced)]
         if placed:
             reach("rebuilding_work")
-            yield read_views(store, placed)
+            yield list(readable_views(store, placed).values())
     on_progress(log.end, log.end)
 
 

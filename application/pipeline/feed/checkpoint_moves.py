@@ -6,6 +6,7 @@ Both work while a consumer runs. The consumer saves its checkpoint with compare-
 from dataclasses import dataclass
 from datetime import datetime
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.feed.reader import LogReader
 from orderwright.application.pipeline.feed.subscriptions import load_position
 from orderwright.application.pipeline.ports.event_feed import EventFeed
@@ -25,22 +26,25 @@ class CheckpointMover:
     reason: str
     dry_run: bool = False
 
-    def skip(self, name: str, position: int) -> RecordedEvent:
+    def skip(self, name: str, position: int) -> RecordedEvent | DamagedOrder:
         """Skip and return the next unread event. The caller names it, so a repeated command cannot skip a second one."""
         checkpoint = load_position(self.feed, name)
         if position <= checkpoint:
             raise CommandRefused(f"subscription {name!r} has already passed position {position}")
-        page = next(LogReader(self.store).pages(after=checkpoint, size=1), None)
-        if page is None:
+        skipped: RecordedEvent | DamagedOrder | None
+        try:
+            [skipped] = next(LogReader(self.store).pages(after=checkpoint, size=1), [None])
+        except DamagedOrder as failure:
+            skipped = failure
+        if skipped is None:
             raise CommandRefused(f"subscription {name!r} has no unread event")
-        [recorded] = page
-        if recorded.position != position:
+        if skipped.position != position:
             raise CommandRefused(
-                f"subscription {name!r} can skip only its next event, which is at position {recorded.position}"
+                f"subscription {name!r} can skip only its next event, which is at position {skipped.position}"
             )
-        action = f"skipped {type(recorded.event).__name__} at position {position}"
-        self._move(name, position, range(checkpoint, position), action)
-        return recorded
+        kind = "an unreadable event" if isinstance(skipped, DamagedOrder) else type(skipped.event).__name__
+        self._move(name, position, range(checkpoint, position), f"skipped {kind} at position {position}")
+        return skipped
 
     def rewind(self, name: str, target: int | datetime) -> tuple[int, int]:
         """Deliver again the events after a position or since a time. Return the old and the new checkpoint."""

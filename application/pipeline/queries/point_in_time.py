@@ -6,6 +6,7 @@ from datetime import datetime, timedelta, tzinfo
 from itertools import takewhile
 from typing import Protocol
 
+from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import read_pages, type_names
 from orderwright.application.pipeline.order_views import view_of
 from orderwright.application.pipeline.ports.event_feed import EventFeed, EventFilter
@@ -56,9 +57,12 @@ def includes(as_of: AsOf, recorded: RecordedEvent) -> bool:
 def read_history(
     store: HistoryStore, types: Iterable[type[Event]], *, until: AsOf | None = None, since: datetime | None = None
 ) -> Iterator[Sequence[RecordedEvent]]:
-    """Yield the committed events of these types in global order, in non-empty pages. Raises `StoreUnavailable`."""
+    """Yield the committed events of these types in global order, in non-empty pages. Raises `StoreUnavailable`.
+
+    An event that cannot be decoded is left out, and its order counts as omitted.
+    """
     matching = EventFilter(types=type_names(types), since=since, until=None if isinstance(until, int) else until)
-    for page in read_pages(store.open_feed(), matching):
+    for page in read_pages(store.open_feed(), matching, on_damage=omit):
         if events := [recorded for recorded in page.events if until is None or includes(until, recorded)]:
             yield events
         if isinstance(until, int) and page.position >= until:

@@ -1,7 +1,9 @@
 """The reports page, with the totals of the sales and movements reports, and its CSV downloads."""
 
 from codecs import BOM_UTF8
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextvars import copy_context
+from functools import partial
 from itertools import chain
 
 from werkzeug import Response
@@ -10,6 +12,7 @@ from orderwright.application.back_office.reports.movements import movement_rows
 from orderwright.application.back_office.reports.period import Period
 from orderwright.application.back_office.reports.period_reports import REPORTS
 from orderwright.application.back_office.reports.sales_summary import Limit, summarize_sales
+from orderwright.application.pipeline.damaged_orders import omitted_orders
 from orderwright.application.support.files.csv_export import csv_chunks
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
@@ -46,8 +49,19 @@ def index(context: RequestContext) -> Page | Response:
 
 
 def csv_download(filename: str, columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Response:
-    """Stream rows as CSV, with the byte order mark that Excel needs to detect UTF-8."""
-    chunks = map(str.encode, csv_chunks(columns, rows))
+    """Stream rows as CSV, with the byte order mark that Excel needs to detect UTF-8.
+
+    The file ends with a row for each order that it lacks.
+    """
+
+    def all_rows() -> Iterator[Iterable[object]]:
+        yield from rows
+        for failure in omitted_orders().values():
+            yield [f"This file is incomplete: {failure}", *[""] * (len(columns) - 1)]
+
+    # The server reads the rows after the view has returned, so they need the request's collection of omitted orders.
+    read_chunk = partial(copy_context().run, next, csv_chunks(columns, all_rows()), "")
+    chunks = map(str.encode, iter(read_chunk, ""))
     first = BOM_UTF8 + next(chunks)  # read now, so that an early failure produces an error page
     headers = {"Content-Disposition": f"attachment; filename={filename}"}
     return Response(chain([first], chunks), mimetype="text/csv", headers=headers)

@@ -23,6 +23,7 @@ from werkzeug.exceptions import NotFound
 from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
+from orderwright.application.pipeline.damaged_orders import omitted_orders
 from orderwright.application.pipeline.queries.display_formatting import counted, format_duration
 from orderwright.application.support.files.html_templates import html_environment
 from orderwright.application.support.files.text_files import EXCEL_ENCODINGS
@@ -91,6 +92,7 @@ class ResponseBuilder:
             "can_reveal": self.user is not None and self.user.role.includes(Role.OPERATE),
             "flash": flash.removeprefix(WARNING_PREFIX),
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
+            "omitted_orders": omitted_orders().values(),
             "form_action": self.form_action,
             "requested_order": self.order_id,
             "answers_form": self.request.method == "POST" and page.status < 500,  # a reload repeats a failed request

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from orderwright.application.back_office.orders.order_list import MAX_TEXT_LENGTH
 from orderwright.application.back_office.shipping.parcel_references import parse_reference
+from orderwright.application.pipeline.order_views import order_exists
 from orderwright.application.pipeline.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -69,7 +70,7 @@ def _exact_match(context: RequestContext, text: str) -> Redirect | None:
     if len(queries.orders.by_shop_number(text)) > 1:  # one order's ID can be another order's number in the shop
         return None
     for spelling, encoded in _spellings(text).items():
-        if queries.event_log.read_orders([encoded]):
+        if order_exists(queries.event_log, encoded):
             return Redirect("", "order", {"order_id": spelling})
     return _referenced_parcel(context, text)
 

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from orderwright.application.back_office.attention.source import AttentionItem, Source
 from orderwright.application.back_office.payments.payment_link import payment_link
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import History, read_originals, readable
 from orderwright.application.pipeline.projections.attention_rows import OrderItemRow, PageRequest
 from orderwright.application.pipeline.projections.dismissals import with_current_dismissals
 from orderwright.domain.id_encoding import decode_id
@@ -21,7 +21,6 @@ from orderwright.domain.process.core.attention_item import (
     Kind,
 )
 from orderwright.domain.process.shipping.goods_checks import awaits_packer, open_checks
-from orderwright.domain.streams import order_stream
 from orderwright.domain.text import Text
 
 
@@ -65,11 +64,10 @@ class OrderRules(Source):
         """Remove the actions that need erased data. An erasure is not an event, so the read model cannot do so."""
         if not any(action.name in NEEDS_PERSONAL_DATA for action in row.actions):
             return row
-        placed = self.context.store.read({order_stream(row.order_id): 0})[0].event
-        if not self.context.is_erased(placed.person.owner):
+        history = readable(self.context.store, [row.order_id], History.of).get(row.order_id)
+        if not (history and self.context.is_erased(history.view.placed.person.owner)):
             return row
-        [view] = read_views(self.context.store, [row.order_id])
-        view = with_current_dismissals(view, self.context.store.read_orders([row.order_id]))
+        view = with_current_dismissals(read_originals(self.context.store, history.view), history.events)
         for item in order_items(replace(view, is_erased=True)):
             if item.key == row.key:
                 return row._replace(action=item.action, actions=item.actions, command=item.command)

@@ -7,8 +7,8 @@ dismissed, because their orders would stay open without being on any list.
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 
-from orderwright.application.back_office.attention.source import AttentionItem, Source
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.back_office.attention.source import AttentionItem, Source, damaged_order_advice
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.projections.attention_rows import LateParcelRow, PageRequest
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process import OrderView
@@ -31,10 +31,12 @@ class LateParcels(Source):
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
         rows = self.context.rows.late_parcels().page(request)
         unshipped = sorted({row.order_id for row in rows if not row.shipped_at})
-        views = {view.order_id: view for view in read_views(self.context.store, unshipped)} if unshipped else {}
+        views = readable_views(self.context.store, unshipped)
         for row in rows:
             item = (
-                _in_transit_item(row, row.shipped_at) if row.shipped_at else _unshipped_item(row, views[row.order_id])
+                _in_transit_item(row, row.shipped_at)
+                if row.shipped_at
+                else _unshipped_item(row, views.get(row.order_id))
             )
             yield AttentionItem.of(item, row.order_id, row.since)
 
@@ -71,15 +73,16 @@ def _in_transit_item(row: LateParcelRow, shipped_at: datetime) -> Item:
     )
 
 
-def _unshipped_item(row: LateParcelRow, view: OrderView) -> Item:
-    parcel = view.fulfillments[row.parcel]
+def _unshipped_item(row: LateParcelRow, view: OrderView | None) -> Item:
+    """Describe a parcel that has not left. A damaged order has no view."""
+    parcel = view.fulfillments[row.parcel] if view else Fulfillment()
     if parcel.open == "hand_over":
         problem = f"The carrier has not accepted parcel {row.parcel}"
     elif parcel.ready_for_pickup:
         problem = f"The customer has not collected parcel {row.parcel}"
     else:
         problem = f"Parcel {row.parcel} is overdue at the warehouse"
-    advice, actions = _unshipped_advice(view, row.parcel)
+    advice, actions = _unshipped_advice(view, row.parcel) if view else damaged_order_advice(row.order_id)
     return Item(kind=Kind.LATE_PARCEL, key=row.key, tag=row.tag, problem=problem, action=advice, actions=actions)
 
 
