@@ -342,8 +342,13 @@ def _run_replay(
             )
     if not build_only:
         _warn_if_unassigned(cli, runtime, [outcome.name for outcome in outcomes if not outcome.reason])
+    damaged = {order_id: reason for outcome in outcomes for order_id, reason in outcome.damaged_orders.items()}
+    for reason in damaged.values():
+        cli.echo(f"set aside until it is repaired: {reason}")
     failed = [projection for projection in outcomes if projection.reason]
-    return 0 if not failed else (FAILED if len(failed) == len(outcomes) else PARTIAL)
+    if failed and len(failed) == len(outcomes):
+        return FAILED
+    return PARTIAL if failed or damaged else 0
 
 
 def _warn_if_unassigned(cli: Cli, runtime: "Runtime", names: list[str] | None) -> None:

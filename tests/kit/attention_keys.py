@@ -42,6 +42,7 @@ FAMILIES = {
     "failed_email_items": ["email-N"],
     "OrderRules": [],  # its rules own the keys
     "Breakers": ["shop:*"],  # any other key is the name of a service
+    "DamagedOrders": ["damaged-data"],
     "LateParcels": ["in-transit-N", "late-pick-N", "late-handover-N"],
     "DeadLetters": ["dead-letter-N"],
     "OverdueCalls": ["overdue-*-N-N"],

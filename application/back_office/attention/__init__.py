@@ -27,6 +27,7 @@ Invariants:
 Failures:
 
 - A rule raises an exception: the order gets an `internal_error` item, and the other rules still apply.
+- An order is damaged: its `damaged_order` item replaces all its other items until it is repaired.
 - The projector lags: the list is out of date, which `lag_s` reports. An order's page and the commands apply the rules
   to the order's events, so they do not lag.
 - A migration has reset the read model: the list raises `RefillPending` until it is complete again.

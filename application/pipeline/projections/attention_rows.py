@@ -41,6 +41,15 @@ class OrderItemRow(NamedTuple):
     amount: Money | None
 
 
+class DamagedOrderRow(NamedTuple):
+    """An order whose event or customer key cannot be read."""
+
+    order_id: str
+    key: str
+    since: datetime
+    reason: str
+
+
 class DeadLetterRow(NamedTuple):
     """A failed job, which has an order, a `step` and a `dependency`, or a rejected message, which has an `origin`."""
 
@@ -161,6 +170,7 @@ class PagedRows(Protocol[Row_co]):
 
 class AttentionRows(Protocol):
     def order_items(self) -> PagedRows[OrderItemRow]: ...
+    def damaged_orders(self) -> PagedRows[DamagedOrderRow]: ...
     def dead_letters(self) -> PagedRows[DeadLetterRow]: ...
     def overdue_calls(self) -> PagedRows[OverdueCallRow]: ...
 

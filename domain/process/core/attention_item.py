@@ -212,7 +212,7 @@ NEEDS_PERSONAL_DATA = frozenset(
 
 
 class Kind(StrEnum):
-    """The kinds of problem. The last eleven come from the stock, clock, shops, job queue and breakers."""
+    """The kinds of problem. The last twelve come from the projections, stock, clock, shops, jobs and breakers."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -234,6 +234,7 @@ class Kind(StrEnum):
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     INTERNAL_ERROR = "internal_error"
+    DAMAGED_ORDER = "damaged_order"
     UNKNOWN_SKU = "unknown_sku"
     TRANSFER_NEEDED = "transfer_needed"
     OVERDUE_DELIVERY = "overdue_delivery"
@@ -409,6 +410,7 @@ _LABELS = {
     Kind.EDIT: "Edit not applied",
     Kind.PROVIDER_CHANGE: "Provider changed",
     Kind.HOLD: "On hold",
+    Kind.DAMAGED_ORDER: "Damaged data",
     Kind.UNKNOWN_SKU: "Not stocked",
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",

@@ -56,7 +56,7 @@ class _PagedStatement(Generic[Row]):
 
     def _run(self, template: bytes, arguments: Mapping[str, object]) -> Sequence[Any]:
         # Not prepared, because the best plan depends on the arguments and on the sizes of the tables.
-        statement = template.replace(b"{source}", self.statement)
+        statement = _listed(template, self.statement)
         return self.database.rows(statement, {**self.arguments, **arguments}, prepare=False)
 
 
@@ -72,6 +72,9 @@ class AttentionRowQueries:
     def order_items(self) -> rows.PagedRows[rows.OrderItemRow]:
         self._refill.require("order_summary", "attention")
         return _PagedStatement(self._database, _SQL["order_items"], _ITEM_COLUMNS, _order_item, {})
+
+    def damaged_orders(self) -> rows.PagedRows[rows.DamagedOrderRow]:
+        return self._paged("damaged_orders", rows.DamagedOrderRow)
 
     def dead_letters(self) -> rows.PagedRows[rows.DeadLetterRow]:
         return self._paged("dead_letters", rows.DeadLetterRow, first_label_check=FIRST_LABEL_CHECK)
@@ -114,11 +117,17 @@ class AttentionRowQueries:
 
     def needed_transfers(self) -> list[NeededTransfer]:
         """Return the backorders that only one warehouse may fill, while another has the stock."""
-        return [NeededTransfer(*row) for row in self._database.rows(_SQL["needed_transfers"], prepare=False)]
+        statement = _listed(_SQL["listed_transfers"], _SQL["needed_transfers"])
+        return [NeededTransfer(*row) for row in self._database.rows(statement, prepare=False)]
 
     def _paged(self, name: str, row_type: type[Row], **arguments: object) -> _PagedStatement[Row]:
         """Return the rows of a statement that has a column for each field of `row_type`."""
         return _PagedStatement(self._database, _SQL[name], row_type._fields, row_type._make, arguments)
+
+
+def _listed(template: bytes, source: bytes) -> bytes:
+    """Complete a statement that selects from a source, without the items that an order's damage replaces."""
+    return template.replace(b"{source}", source).replace(b"{damaged_orders}", _SQL["damaged_orders"])
 
 
 def _order_item(columns: Sequence[Any]) -> rows.OrderItemRow:

@@ -20,7 +20,7 @@ from orderwright.application.pipeline.projections.projection import Projection
 from orderwright.application.pipeline.projections.query_interface import Difference, ExactNumber
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections import checkpoints, session, shadow_tables, versions
+from orderwright.infrastructure.postgres.projections import checkpoints, session, set_aside, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.rebuild import open_build
@@ -135,6 +135,8 @@ def _unmatched_rows(connection: Connection, shadow: ShadowTables, limit: int) ->
     if shadow.stop is not None:
         reason = {"position": shadow.stop.position, "reason": shadow.stop.reason}
         return [Difference(projection=name, table="events", side="unreadable", row=reason)]
+    if damaged := list(set_aside.reasons(connection, shadow.model).values())[:limit]:
+        return [Difference(projection=name, table="events", side="unreadable", row={"reason": why}) for why in damaged]
     for table in shadow.model.tables:
         statement = SQL(_UNMATCHED_ROWS).format(live=shadow.live(table.name), fold=shadow.copy(table.name), limit=limit)
         rows = [(side, _parse_exactly(row)) for side, row in connection.execute(statement)]

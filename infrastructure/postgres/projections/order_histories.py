@@ -4,12 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from orderwright.application.pipeline.order_views import empty_view
-from orderwright.application.pipeline.ports.store import Meta, RecordedEvent
+from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.projections.envelope import StreamNameCache
 from orderwright.application.pipeline.projections.projection import SqlRowStore
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.process import OrderStreamEvent, OrderView, extend
 from orderwright.domain.streams import require_order_id
+from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 
@@ -20,23 +21,12 @@ _SQL = load("attention")
 def read_histories(
     store: SqlRowStore, order_ids: list[str], *, up_to: int
 ) -> Iterator[tuple[str, list[RecordedEvent]]]:
-    """Yield each order's ID and its events up to a position. Their metadata has only the command ID."""
+    """Yield each order's ID and its events up to a position. Raises `DamagedOrder`."""
     for batch in batches(order_ids, ORDERS_PER_READ):
         histories = defaultdict[str, list[RecordedEvent]](list)
         streams = StreamNameCache()
-        stored = store.execute(_SQL["histories"], {"orders": batch, "up_to": up_to}, binary=True)
-        for position, stream, version, name, schema, data, command_id, at in stored:
-            event = codec.decode(name, schema, data)
-            histories[streams[stream][1]].append(
-                RecordedEvent(
-                    position=position,
-                    stream=stream,
-                    version=version,
-                    event=event,
-                    meta=Meta(command_id=command_id),
-                    recorded_at=at,
-                )
-            )
+        for recorded in decode_rows(store.execute(_SQL["histories"], {"orders": batch, "up_to": up_to}, binary=True)):
+            histories[streams[recorded.stream][1]].append(recorded)
         yield from histories.items()
 
 

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, json, to_builtins
 
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.application.pipeline.projections.envelope import EventEnvelope
 from orderwright.application.pipeline.projections.order_problems import (
@@ -23,7 +24,8 @@ from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.domain.text import Part, Text, encode_text
 from orderwright.infrastructure.postgres.array_parameters import Texts
 from orderwright.infrastructure.postgres.projections.order_histories import ORDERS_PER_READ, read_histories
-from orderwright.infrastructure.postgres.projections.write_buffer import BuiltInProjection, WriteBuffer
+from orderwright.infrastructure.postgres.projections.set_aside import COLUMNS, OrderProjection
+from orderwright.infrastructure.postgres.projections.write_buffer import WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("attention")
@@ -34,7 +36,7 @@ _Bigint = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 _COLUMNS = json.Decoder(tuple[list[str], tuple[_Bigint | None, str | None], list[Action], dict[str, list[Part]]])
 
 
-class Attention(BuiltInProjection):
+class Attention(OrderProjection):
     """Recomputes the problems of each changed order that has ever had an unusual event (the `watched` table)."""
 
     name = "attention"
@@ -48,21 +50,29 @@ class Attention(BuiltInProjection):
         | {"actions": "jsonb", "parts": "jsonb"},
         key=["order_id", "key"],
     )
+    set_aside = Table("attention_set_aside_v1", COLUMNS, key=["order_id"])
+
+    def __init__(self, position: int = 0) -> None:
+        self._position = position
 
     def new_buffer(self) -> WriteBuffer:
-        return _AttentionBuffer()
+        return _AttentionBuffer(self._position)
+
+    def for_missed_events(self, position: int, /) -> "Attention":
+        """Read the histories up to the position, because linked orders may have events after the missed ones."""
+        return Attention(position)
 
 
 class _AttentionBuffer:
-    def __init__(self) -> None:
+    def __init__(self, position: int) -> None:
         self._changed: set[str] = set()
         self._unusual: set[str] = set()
-        self._position = 0
+        self._position = position
 
     def add(self, _store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         self._changed |= {event.subject for event in events}
         self._unusual |= {event.subject for event in events if not is_routine(event)}
-        self._position = events[-1].position
+        self._position = max(self._position, events[-1].position)
 
     def size(self) -> int:
         return len(self._changed)
@@ -81,9 +91,11 @@ class _AttentionBuffer:
 
 
 def _problems(order_id: str, histories: Mapping[str, Sequence[RecordedEvent]]) -> OrderProblems:
-    """Return an order's problems. A failure to compute them becomes an item, so that the list continues."""
+    """Return an order's problems. A failure of the rules becomes an item, so that the list continues."""
     try:
         return find_problems(order_id, histories)
+    except DamagedOrder:
+        raise
     except Exception as error:  # noqa: BLE001 - listed as an item
         return OrderProblems([(failure_item(order_id, error), histories[order_id][-1].recorded_at)])
 

@@ -5,7 +5,8 @@ the partitions that lag behind the others. Once all partitions are at the same e
 and applies the batch to all of them.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import groupby
@@ -20,8 +21,8 @@ from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain.streams import partition_key
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
-from orderwright.infrastructure.postgres.projections import checkpoints, versions
-from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply
+from orderwright.infrastructure.postgres.projections import checkpoints, set_aside, versions
+from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply, take_up
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.checkpoints import Checkpoint
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter, page_readers
@@ -32,6 +33,7 @@ from orderwright.infrastructure.postgres_failover import is_stale_primary
 
 _SQL, _EVENTS = load("projections"), load("events")
 ROUND_DEADLINE_S = 120.0
+RETRY_INTERVAL_S = 10.0  # for set-aside orders, because no notification announces a repair
 
 Guard = Callable[[Any, Grant], None]
 
@@ -41,7 +43,8 @@ class PostgresProjector:
 
     The projector skips a read model that a rebuild or another projector has locked. If an event cannot be applied to a
     read model, the projector stops updating that read model and records the reason in its checkpoint. It tries again
-    after a restart, or after another process, such as a rebuild, moves the checkpoint.
+    after a restart, or after another process, such as a rebuild, moves the checkpoint. A built-in read model sets a damaged
+    order aside instead, and the projector retries such orders at intervals.
 
     While the number of partitions is being changed, all partitions stop at one agreed event position. A projector that
     reaches that position tries to apply the new partition count in a separate transaction.
@@ -65,6 +68,8 @@ class PostgresProjector:
         self._names: list[str] | None = None
         self._reached: dict[str, int] = {}
         self._failed_at: dict[str, int] = {}
+        self._retry_at = float("-inf")
+        self._retrying: Collection[str] = ()
         self._code = {model.name: _CodeCheck(model) for model in self._models}
 
     def advance(self, held: Mapping[str, Grant] | None = None) -> AdvanceResult:
@@ -131,7 +136,14 @@ class PostgresProjector:
         owned = self._owned_checkpoints(connection, held)
         if any(self._reached.get(name, -1) >= mark for name in owned):
             self._detect_switch(connection)
-        groups = self._group_by_model([name for name in owned if self._reached.get(name, -1) < mark])
+        self._retrying = self._projections_to_retry(connection)
+        groups = self._group_by_model(
+            [
+                name
+                for name in owned
+                if self._reached.get(name, -1) < mark or checkpoints.model_of(name) in self._retrying
+            ]
+        )
         if built_in := [group for group in groups if group[0].built_in]:
             self._advance_together(connection, built_in, held, mark, result)
         for group in groups:
@@ -139,6 +151,12 @@ class PostgresProjector:
                 self._advance_together(connection, [group], held, mark, result)
         for name in result.at_barrier:
             result.changed |= checkpoints.swap_partitions(connection, name)
+
+    def _projections_to_retry(self, connection: Connection) -> Collection[str]:
+        if time.monotonic() < self._retry_at:
+            return ()
+        self._retry_at = time.monotonic() + RETRY_INTERVAL_S
+        return set_aside.projections_to_retry(connection)
 
     def _detect_switch(self, connection: Connection) -> None:
         """Discard the cached positions after a switch, because a rollback can move a custom projection backward."""
@@ -168,7 +186,11 @@ class PostgresProjector:
             for model, group in groups:
                 pages, code = self._pages[model.name], self._code[model.name]
                 advance = _CatchUp(connection, model, pages, code, self._failed_at, result, moves)
-                self._reached |= advance.run([checkpoint for checkpoint in locked if checkpoint.name in group], mark)
+                own = [checkpoint for checkpoint in locked if checkpoint.name in group]
+                if model.name in self._retrying and advance.retry_set_aside(own):
+                    self._retry_at = float("-inf")  # one repair can cover more orders than one retry
+                    result.more = True
+                self._reached |= advance.run(own, mark)
             checkpoints.move(connection, moves)
             reach("before_projector_commit")
 
@@ -277,6 +299,21 @@ class _CatchUp:
         if any(reached[name] >= barrier for name, barrier in barriers.items()):
             self.result.at_barrier.append(self.model.name)
         return reached
+
+    def retry_set_aside(self, locked: list[Checkpoint]) -> bool:
+        """Retry set-aside orders of the locked checkpoints, and return whether any is current again."""
+        has_succeeded = False
+        for checkpoint in locked:
+            if not self.code.mismatch(checkpoint):
+                has_succeeded |= take_up(
+                    self.connection,
+                    self.model,
+                    self.pages,
+                    up_to=checkpoint.position,
+                    partition=checkpoint.partition,
+                    partitions=checkpoint.partitions,
+                )
+        return has_succeeded
 
     def _resume_idle(self, runnable: list[Checkpoint], mark: int) -> None:
         """Clear a custom projection's resolved version mismatch when there is no event to apply."""

@@ -18,7 +18,8 @@ from orderwright.domain.process import StepFailed
 from orderwright.domain.returns import status_after
 from orderwright.infrastructure.postgres.array_parameters import Integers
 from orderwright.infrastructure.postgres.database import column_arrays
-from orderwright.infrastructure.postgres.projections.write_buffer import BuiltInProjection, WriteBuffer
+from orderwright.infrastructure.postgres.projections.set_aside import COLUMNS, OrderProjection
+from orderwright.infrastructure.postgres.projections.write_buffer import WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
@@ -29,7 +30,7 @@ EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() i
 EVENTS_WITH_ACTOR -= {ParcelPrinted}  # the access log lists each download
 
 
-class Overview(BuiltInProjection):
+class Overview(OrderProjection):
     """Maintains independent tables. A rebuild may omit the events that are not decoded, counted or audited."""
 
     name = "overview"
@@ -57,6 +58,7 @@ class Overview(BuiltInProjection):
         {"order_id": "text", "number": "integer", "status": "text", "position": "bigint"},
         key=["order_id", "number"],
     )
+    set_aside = Table("overview_set_aside_v1", COLUMNS, key=["order_id"])
 
     def new_buffer(self) -> WriteBuffer:
         return _OverviewBuffer()

@@ -97,6 +97,7 @@ ORDER BY i.placed_position DESC LIMIT %(limit)s)
 SELECT kind, order_id, tag, step, dependency, part, ordinal FROM ({dead_letters}) AS d
 UNION ALL SELECT kind, order_id, tag, step, dependency, part, ordinal FROM ({overdue_calls}) AS c
 UNION ALL SELECT kind, order_id, tag, step, dependency, part, ordinal FROM ({missing_steps}) AS m
+UNION ALL SELECT kind, order_id, 'damaged data', '', '', 0, 0 FROM ({damaged_orders}) AS a
 UNION ALL SELECT kind, order_id, tag, '', '', 0, 0 FROM ({unallocated_orders}) AS u WHERE %(stalled)s
 
 -- name: with_live_items

@@ -81,11 +81,12 @@ WHERE (%(sku)s::text IS NULL OR d.sku = %(sku)s) AND (%(warehouse)s::text IS NUL
 ORDER BY d.warehouse, d.sku, d.delivery
 LIMIT %(limit)s
 
+-- The path skips the lines of a damaged order, which must not stop the stock levels.
 -- name: ordered_complete
-SELECT line ->> 'sku', o.id, sum((line ->> 'quantity')::bigint)::bigint
+SELECT line ->> 'sku', o.id, sum((line ->> 'quantity')::numeric)::bigint
 FROM unnest(%(orders)s::text[]) AS o(id)
 CROSS JOIN LATERAL (SELECT data FROM events WHERE stream = 'order-' || o.id AND version = 1 LIMIT 1) AS e
-CROSS JOIN jsonb_array_elements(e.data -> 'lines') AS line
+CROSS JOIN jsonb_path_query(e.data, '$.lines[*] ? (@.quantity.abs() < 1e15)') AS line
 WHERE e.data ->> 'policy' = 'ship-complete'
 GROUP BY 1, 2
 
