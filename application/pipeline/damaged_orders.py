@@ -7,7 +7,7 @@ the failure to `omit`. Each dashboard request, API list and CLI command runs wit
 its user which orders the result lacks. Anywhere else, nobody would be told, so `omit` raises the failure.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 
@@ -42,10 +42,13 @@ class IncompleteRead(DamagedOrder):
 
 
 @contextmanager
-def collect_omitted() -> Iterator[Mapping[str, DamagedOrder]]:
-    """Let the reads of the block omit damaged orders, and collect those by encoded ID. The caller must name them."""
+def collect_omitted(*, is_allowed: bool = True) -> Iterator[Mapping[str, DamagedOrder]]:
+    """Let the reads of the block omit damaged orders, and collect those by encoded ID. The caller must name them.
+
+    A caller that could not, such as a long-running process, turns `is_allowed` off.
+    """
     omitted: dict[str, DamagedOrder] = {}
-    token = _omitted.set(omitted)
+    token = _omitted.set(omitted if is_allowed else None)
     try:
         yield omitted
     finally:
@@ -63,6 +66,12 @@ def omit(failure: DamagedOrder) -> None:
     if omitted is None:
         raise failure
     omitted.setdefault(failure.order_id, failure)
+
+
+def omit_set_aside(find_orders: Callable[[], Iterable[str]]) -> None:
+    """Record the orders that a read model lacks or shows outdated. Outside `collect_omitted`, do not look for them."""
+    for order_id in find_orders() if _omitted.get() is not None else ():
+        omit(DamagedOrder(order_id, "it is damaged, so the lists have set it aside; see its needs-attention item"))
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from orderwright.application.back_office.api.models import DeadLetterGroup as De
 from orderwright.application.back_office.api.models import Document as Document
 from orderwright.application.back_office.api.models import Hold as Hold
 from orderwright.application.back_office.api.models import IncomingStock as IncomingStock
+from orderwright.application.back_office.api.models import OmittedOrder as OmittedOrder
 from orderwright.application.back_office.api.models import Order as Order
 from orderwright.application.back_office.api.models import OrderBalance as OrderBalance
 from orderwright.application.back_office.api.models import OrderEdit as OrderEdit

@@ -36,23 +36,16 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
     for name, scope in ARGUMENT_SCOPES.items():
         if arguments.get(name):
             context.require(scope)
+    is_list = get_origin(operation.result_type) is Page  # no other result can name an omitted order
     try:
-        with naming_order(arguments.get("order_id")):
+        with collect_omitted(is_allowed=is_list) as omitted, naming_order(arguments.get("order_id")):
             if context.key and not arguments.get("dry_run"):
                 return _run_once(operation, context, request, arguments)
-            if get_origin(operation.result_type) is Page:
-                return _list(operation, context, arguments)
-            return operation.function(context, **arguments)
+            result = operation.function(context, **arguments)
     except VersionConflict as error:
         raise Transient("other requests kept changing the same order or stock; try again") from error
-
-
-def _list(operation: Operation, context: Context, arguments: Mapping[str, Any]) -> object:
-    """Return a page that names the damaged orders. Any other result cannot, so it fails instead of omitting one."""
-    with collect_omitted() as omitted:
-        page = operation.function(context, **arguments)
-    named = (OmittedOrder(order_id=decode_id(key), reason=str(failure)) for key, failure in omitted.items())
-    return replace(page, omitted_orders=tuple(named))
+    named = tuple(OmittedOrder(order_id=decode_id(key), reason=str(failure)) for key, failure in omitted.items())
+    return replace(result, omitted_orders=named) if named else result
 
 
 def _run_once(operation: Operation, context: Context, request: Request, arguments: Mapping[str, Any]) -> object:

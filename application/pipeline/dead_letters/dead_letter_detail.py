@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, NamedTuple
 
+from orderwright.application.pipeline.damaged_orders import naming_order
 from orderwright.application.pipeline.dead_letters import DeadLetterManager
 from orderwright.application.pipeline.dead_letters.dry_run import DryRunResult
 from orderwright.application.pipeline.dead_letters.search import DeadLetterSearch
@@ -14,6 +15,7 @@ from orderwright.application.pipeline.ports.encryption import KeyStore
 from orderwright.application.pipeline.ports.store import QueryStore, RecordedEvent
 from orderwright.application.pipeline.queries.event_view import REDACTED
 from orderwright.domain.errors import Poison
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps import can_resolve
@@ -63,10 +65,11 @@ class DeadLetterQuery:
         [retry] = self.manager.dry_run([dead_letter_id])
         events = self.manager.history(record)
         keys = self.keys() if personal_data and events else REDACTED
-        history = [
-            HistoryEntry(row.recorded_at, type(row.event).__name__, row.event.by, keys.decrypt_note(row.event.note))
-            for row in events
-        ]
+        with naming_order(record.run and decode_id(record.run.order_id)):
+            history = [
+                HistoryEntry(row.recorded_at, type(row.event).__name__, row.event.by, keys.decrypt_note(row.event.note))
+                for row in events
+            ]
         return DeadLetterDetail(
             record=record,
             retry=retry,

@@ -66,7 +66,7 @@ class LogReader:
         """Yield the events after a position in pages that are not empty, and report the progress after each page."""
         read = partial(self._store.read_all, up_to=self.end, limit=size, category=category)
         while (page := FeedPage.of(partial(read, after=after))).position:
-            page = _handle_damage(page, self._on_damage)
+            page = _handle_damage(page, after, self._on_damage)
             if page.events:
                 yield page.events
             after = page.position
@@ -109,7 +109,7 @@ def read_pages(
                 )
             yield page
             time.sleep(POLL_INTERVAL_S)
-        page = _handle_damage(page, on_damage)
+        page = _handle_damage(page, after, on_damage)
         after = page.position
         yield page
         if follow and after >= head:  # caught up: let events accumulate instead of querying once per commit
@@ -140,13 +140,14 @@ def type_names(types: Iterable[type[Event] | str]) -> frozenset[str]:
     return names
 
 
-def _handle_damage(page: FeedPage, on_damage: OnDamage) -> FeedPage:
+def _handle_damage(page: FeedPage, after: int, on_damage: OnDamage) -> FeedPage:
     """Report the undecodable events. Without `on_damage`, end the page before the first, or fail if it comes next."""
     for failure in page.damaged:
+        last = (failure.position or 0) - 1
         if on_damage:
             on_damage(failure)
-        elif before := [recorded for recorded in page.events if recorded.position < (failure.position or 0)]:
-            return FeedPage(before, before[-1].position)
+        elif last > after:
+            return FeedPage([recorded for recorded in page.events if recorded.position <= last], last)
         else:
             raise failure
     return page

@@ -112,10 +112,11 @@ class ResponseBuilder:
     def redirect(self, result: Redirect) -> Response:
         """Redirect with a flash message, so that reloading the next page does not resubmit the form."""
         response = redirect(self.url(result.route, **result.values), 303)
-        if not result.message:
+        omitted = "".join(f" Left out: {failure}." for failure in omitted_orders().values())
+        if not (result.message or omitted):
             return response
-        text = formatting.readable(self.zone, result.message)
-        message = (WARNING_PREFIX if result.is_warning else "") + text[:MAX_FLASH_LENGTH]
+        text = (formatting.readable(self.zone, result.message) + omitted).lstrip()
+        message = (WARNING_PREFIX if result.is_warning or omitted else "") + text[:MAX_FLASH_LENGTH]
         self.set_cookie(response, FLASH_COOKIE, quote(message), max_age=FLASH_MAX_AGE_S)
         return response
 

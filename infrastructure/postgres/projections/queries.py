@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec import json
 
+from orderwright.application.pipeline.damaged_orders import omit_set_aside
 from orderwright.application.pipeline.ports.open_amounts import OpenAmount
 from orderwright.application.pipeline.projections import query_interface
 from orderwright.application.pipeline.projections.order_stages import OPEN_STAGES, STAGES
@@ -54,6 +55,7 @@ class ReadModelQueries:
     ) -> list[query_interface.ListedOrder]:
         """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
         self._refill.require("order_summary", "attention")
+        self._omit_set_aside("order_summary")
         rows: Sequence[Any] = ()
         with self._database.connection() as connection:
             for statement, arguments in statements(connection, criteria, limit=limit, before=before, stalled=stalled):
@@ -102,6 +104,7 @@ class ReadModelQueries:
     def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
         self._refill.require("order_summary")
+        self._omit_set_aside("order_summary")
         with self._database.connection() as connection:
             rows = connection.execute(*period_totals(connection, start, end), prepare=False)
             return [query_interface.PeriodTotal(*row) for row in rows]
@@ -200,6 +203,7 @@ class ReadModelQueries:
         `after` is the last (position, parcel number) of the previous page.
         """
         self._refill.require("order_summary")
+        self._omit_set_aside("order_summary")
         arguments = {
             "stages": list(OPEN_STAGES),
             "warehouse": warehouse,
@@ -213,6 +217,7 @@ class ReadModelQueries:
     def returns(self, status: str | None, *, before: int | None, limit: int) -> list[tuple[str, int, int]]:
         """List (order ID, return number, position of the latest status change), newest first."""
         self._refill.require("overview")
+        self._omit_set_aside("overview")
         statuses = [str(status)] if status else list(map(str, ReturnStatus))
         return list(self._rows("returns", {"statuses": statuses, "before": before, "limit": limit}))
 
@@ -229,13 +234,19 @@ class ReadModelQueries:
     def counts(self) -> dict[str, int]:
         """Return the order count of every stage, in pipeline order."""
         self._refill.require("order_summary")
+        self._omit_set_aside("order_summary")
         rows: dict[str, int] = dict(self._rows("counts", {}))
         return {stage: rows.get(stage, 0) for stage in STAGES}
 
     def totals(self) -> list[query_interface.Total]:
         """Return order counts and amounts by status, outcome and currency. Scans all orders."""
         self._refill.require("order_summary")
+        self._omit_set_aside("order_summary")
         return [query_interface.Total(*row) for row in self._rows("totals", {})]
+
+    def _omit_set_aside(self, model: str) -> None:
+        """Name every order that the read model has set aside, because a filter cannot tell whether it would match."""
+        omit_set_aside(lambda: (order_id for (order_id,) in self._rows(f"set_aside_in_{model}", {})))
 
     def _product_rows(self, name: str, **arguments: object) -> list[Any]:
         # Not prepared, because a cached plan becomes slow as the tables grow.

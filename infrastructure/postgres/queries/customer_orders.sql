@@ -2,7 +2,9 @@
 
 -- One statement, so that the rows and the checkpoint come from the same snapshot.
 -- name: projected
-SELECT (SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary'),
+-- The read model is complete only up to the first event that it has set aside.
+SELECT least((SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary'),
+        (SELECT min(a.position) - 1 FROM order_summary_set_aside_v1 a)),
     ARRAY(SELECT s.order_id FROM order_summary_v1 s WHERE s.customer_id = ANY (%(owners)s::text[])
         ORDER BY s.placed_position)
 
@@ -22,8 +24,9 @@ SELECT (SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = '
     (SELECT p.placed_position FROM page p ORDER BY p.day DESC, p.placed_position DESC LIMIT 1)
 
 -- name: placed
-SELECT e.data ->> 'order_id', coalesce(e.data ->> 'customer', e.data ->> 'customer_id') -- the latter in schema 1
+-- This finds an order by its stream, because its first event may be damaged.
+SELECT substr(e.stream, 7), coalesce(e.data ->> 'customer', e.data ->> 'customer_id') -- the latter in schema 1
 FROM events e
-WHERE e.position > %(after)s AND e.position <= %(up_to)s AND e.type = 'OrderPlaced'
+WHERE e.position > %(after)s AND e.position <= %(up_to)s AND e.version = 1 AND left(e.stream, 6) = 'order-'
     AND (%(before)s::timestamptz IS NULL OR (e.data ->> 'placed_at')::timestamptz < %(before)s)
 ORDER BY e.position

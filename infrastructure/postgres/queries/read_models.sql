@@ -156,3 +156,9 @@ ORDER BY r.position DESC LIMIT %(limit)s
 -- name: match_sku_and_prefix
 SELECT coalesce((SELECT min(sku) FROM order_articles_v1 WHERE sku >= %(text)s) = %(text)s, false),
     coalesce(starts_with((SELECT min(order_id) FROM order_summary_v1 WHERE order_id >= %(text)s), %(text)s), false)
+
+-- name: set_aside_in_order_summary
+SELECT a.order_id FROM order_summary_set_aside_v1 a ORDER BY a.position
+
+-- name: set_aside_in_overview
+SELECT a.order_id FROM overview_set_aside_v1 a ORDER BY a.position

@@ -216,9 +216,9 @@ def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresPipeli
     shop.store.sql(
         "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-o2', 2, 'New', 1, '{}', '{}')"
     )
-    why = (
-        "the dead letter's order cannot be read: event type 'New' (schema 1) is unknown to this version of Orderwright"
-    )
+    [(position,)] = shop.store.sql("SELECT position FROM events WHERE type = 'New'")
+    cause = "event type 'New' (schema 1) is unknown to this version of Orderwright"
+    why = f"order o2 cannot be read (event at position {position}): {cause}"
     assert {item.letter: item.would_run for item in manager.dry_run(list(ids.values()))} == {
         ids["o1"]: True,
         ids["o2"]: False,

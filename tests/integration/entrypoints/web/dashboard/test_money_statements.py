@@ -88,7 +88,7 @@ def test_an_unreadable_order_does_not_block_the_list_or_its_export(staff):
         assert "€14.99" in readable
         assert "24.99" not in unreadable + readable
     rows = csv.DictReader(staff.browser.get("/orders.csv").text.splitlines())
-    assert [row["total"] for row in rows] == ["", "14.99"]
+    assert [row["total"] for row in rows] == ["", "14.99", ""]  # the last row names the order
 
 
 @pytest.mark.parametrize(
