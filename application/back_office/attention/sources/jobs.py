@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 
-from orderwright.application.back_office.attention.source import AttentionItem, Source
+from orderwright.application.back_office.attention.source import AttentionItem, Source, damaged_order_advice
 from orderwright.application.pipeline.engine import required_code
-from orderwright.application.pipeline.order_views import read_views
+from orderwright.application.pipeline.order_views import readable_views
 from orderwright.application.pipeline.ports.health_queries import Stall
 from orderwright.application.pipeline.projections.attention_rows import DeadLetterRow, PageRequest
 from orderwright.application.pipeline.queries.display_formatting import describe_step
@@ -53,7 +53,9 @@ class DeadLetters(Source):
         return self.context.rows.dead_letters().counts()
 
     def _discarded_advice(self, row: DeadLetterRow) -> Advice:
-        [view] = read_views(self.context.store, [row.order_id])
+        view = readable_views(self.context.store, [row.order_id]).get(row.order_id)
+        if view is None:
+            return damaged_order_advice(row.order_id)
         restore = Action(ActionName.RESTORE_DEAD_LETTER, number=row.dead_letter_id)
         if not view.can_cancel():
             return "Restore it.", (restore,)
@@ -92,9 +94,9 @@ class MissingSteps(Source):
 
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
         for row in self.context.rows.missing_steps().page(request):
-            [view] = read_views(self.context.store, [row.order_id])
-            task = progress.task_of(view, JobKey(row.order_id, Step(row.step), row.part, row.ordinal))
-            step_key = progress.step_key(view, task) if task else ""  # the run may have ended since the query
+            view = readable_views(self.context.store, [row.order_id]).get(row.order_id)
+            task = progress.task_of(view, JobKey(row.order_id, Step(row.step), row.part, row.ordinal)) if view else None
+            step_key = progress.step_key(view, task) if view and task else ""  # the run may have ended since the query
             name = row.dependency.partition(":")[2]
             skip = Action(ActionName.SKIP_STEP, row.order_id, step=name, parcel=row.part, item=step_key)
             yield AttentionItem(
