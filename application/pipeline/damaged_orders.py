@@ -10,8 +10,8 @@ its user which orders the result lacks. Anywhere else, nobody would be told, so 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from typing import Any
 
-from orderwright.application.pipeline.ports.store import RecordedEvent
 from orderwright.domain.errors import DamagedKey, Poison
 from orderwright.domain.id_encoding import decode_id, encode_id
 
@@ -32,10 +32,10 @@ class DamagedOrder(Poison):
 class IncompleteRead(DamagedOrder):
     """A read of the store met undecodable events of orders. It names the first.
 
-    `failures` has one entry for each such event, and `events` has all other events of the read.
+    `failures` has one entry for each such event, and `events` has the `RecordedEvent` of each other one.
     """
 
-    def __init__(self, failures: Sequence[DamagedOrder], events: Sequence[RecordedEvent]) -> None:
+    def __init__(self, failures: Sequence[DamagedOrder], events: Sequence[Any]) -> None:
         super().__init__(failures[0].order_id, failures[0].cause, position=failures[0].position)
         self.failures = failures
         self.events = events

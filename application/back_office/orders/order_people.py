@@ -20,7 +20,7 @@ def order_people(
 
     A damaged order is omitted.
     """
-    histories = readable(store, order_ids, lambda _, events: events, streams=map(order_stream, order_ids))
+    histories = readable(store, sorted(order_ids), lambda _, events: events, streams=map(order_stream, order_ids))
     versions = {
         order_id: [row.event.person for row in events if isinstance(row.event, _PERSON_EVENTS)]
         for order_id, events in histories.items()

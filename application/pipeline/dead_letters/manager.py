@@ -10,7 +10,7 @@ message, which consumers handle safely.
 """
 
 import hashlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import groupby
@@ -128,8 +128,7 @@ class DeadLetterManager:
     def possibly_repeated_refunds(self, records: Sequence[DeadLetterRecord]) -> set[int]:
         """Return the IDs of the refunds that wait for an operator to compare them with an earlier refund."""
         jobs = {record.id: record.run for record in records if record.run and record.run.step is Step.REFUND}
-        readable, _ = self._load_orders(sorted({job.order_id for job in jobs.values()}))
-        views = {view.order_id: view for view in readable}
+        views, _ = self._load_orders({job.order_id for job in jobs.values()})
         return {
             key for key, job in jobs.items() if job.order_id in views and awaits_decision(views[job.order_id], job[1:])
         }
@@ -361,14 +360,17 @@ class DeadLetterManager:
 
     def _load_context(self, records: Sequence[DeadLetterRecord]) -> DecisionContext:
         orders = sorted({record.run.order_id for record in records if record.run})
-        views = read_each(self.store, orders, lambda name, events: read_originals(self.store, view_of(name, events)))
-        unreadable = {order_id: str(view) for order_id, view in views.items() if isinstance(view, DamagedOrder)}
-        loaded = {
-            key: LoadedOrder.of(view, self.policy) for key, view in views.items() if not isinstance(view, DamagedOrder)
-        }
+        views, unreadable = self._load_orders(orders)
+        loaded = {order_id: LoadedOrder.of(view, self.policy) for order_id, view in views.items()}
         streams = {dead_letter_stream(record.id): 0 for record in records}
         versions = {recorded.stream: recorded.version for recorded in self.store.read(streams)} if streams else {}
         return DecisionContext(now=self.store.now(), orders=loaded, versions=versions, unreadable=unreadable)
+
+    def _load_orders(self, orders: Iterable[str]) -> tuple[dict[str, processes.OrderView], dict[str, str]]:
+        """Return the readable orders, and an error for each damaged one."""
+        found = read_each(self.store, orders, lambda name, events: read_originals(self.store, view_of(name, events)))
+        views = {order_id: view for order_id, view in found.items() if not isinstance(view, DamagedOrder)}
+        return views, {order_id: str(found[order_id]) for order_id in found.keys() - views}
 
     def _dry_run(self, record: DeadLetterRecord, context: DecisionContext) -> DryRunResult:
         if record.run is None:

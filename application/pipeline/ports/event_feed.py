@@ -43,7 +43,7 @@ class FeedPage:
             events = read()
         except IncompleteRead as error:
             return cls(
-                error.events, max(each.position or 0 for each in (*error.events, *error.failures)), error.failures
+                error.events, max(each.position or 0 for each in [*error.events, *error.failures]), error.failures
             )
         return cls(events, events[-1].position if events else 0)
 

@@ -15,7 +15,6 @@ from orderwright.application.pipeline.commands.result import ConfirmationRequire
 from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.application.pipeline.submission import parse_note
 from orderwright.domain.errors import CommandRefused, reason_text
-from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts.balance import balance, outside_account
 from orderwright.domain.process.accounts.payer import outside_payments
@@ -57,9 +56,9 @@ def selection_form(name: str, context: RequestContext) -> Page:
     criteria = replace(parse_filter(context), awaits_payment=True)
     orders = [order.summary for order in query.find(criteria, limit=MAX_ORDERS, before=page_position(context.request))]
     order_ids = [order.order_id for order in orders]
-    rows = {decode_id(view.order_id): _row(view) for view in query.views(order_ids)}
+    rows = {order_id: _row(view) for order_id, view in query.views(order_ids).items()}
     data = {
-        "rows": [(order, rows[order.order_id]) for order in orders if rows[order.order_id].awaited],
+        "rows": [(order, row) for order in orders if (row := rows.get(order.order_id)) and row.awaited],
         "names": context.customer_names(order_ids, with_company=True),
         "params": {**filter_parameters(context), **TABS["Unpaid"]},
         "before": orders[-1].placed_position if len(orders) == MAX_ORDERS else None,

@@ -34,6 +34,7 @@ from tests.kit.web.browser import Browser
 
 HEALTHY = ("fine-open", "fine-closed")
 DAMAGED = ("bad-open", "bad-closed", "bad-failed")
+INVOICE = [{"by": "Invoice", "amount": 1000, "paid_later": True}]
 NAMED = re.compile(r"order (bad-\w+) cannot be read", re.IGNORECASE)
 _STREAMS = "stream ~ '-bad-'"
 DAMAGES = {
@@ -109,7 +110,8 @@ class Shop:
         for sku in ("cup", "pot", "mug"):
             pipeline.receive_stock(sku, 50)
         for order_id in ("bad-closed", "fine-closed", "bad-open", "fine-open"):
-            pipeline.client.submit(order_document(order_id, customer_id=order_id.partition("-")[0]))
+            unpaid = {"settled": INVOICE} if order_id.endswith("open") else {}
+            pipeline.client.submit(order_document(order_id, customer_id=order_id.partition("-")[0], **unpaid))
             pipeline.run_until_idle()
             if order_id.endswith("closed"):
                 self.do(c.ShipParcel(order_id))
@@ -299,6 +301,7 @@ def test_batches_skip_only_what_needs_the_damaged_order(shop):
     shop.sql(DAMAGES["later events"])
     count = run("stock count --file count.csv --key count-1 --yes")
     assert (count.code, NAMED.findall(count.text)) == (4, ["bad-open"])
+    catch_up(shop.url)
     assert [shop.pipeline.client.get_stock(sku).warehouses[0].on_hand for sku in ("cup", "mug")] == [44, 49]
     shipped = run("parcels shipped bad-open fine-open --yes")
     assert (shipped.code, NAMED.findall(shipped.text)) == (4, ["bad-open"])
