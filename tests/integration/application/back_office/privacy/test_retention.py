@@ -121,10 +121,10 @@ def test_the_orders_of_recent_returning_and_erased_customers_are_not_loaded(site
     loaded = []
     read = OrderReader._read
 
-    def record(reader, order_ids):
+    def record(reader, order_ids, **options):
         order_ids = list(order_ids)
         loaded.extend(order_ids)
-        return read(reader, order_ids)
+        return read(reader, order_ids, **options)
 
     monkeypatch.setattr(OrderReader, "_read", record)
     site.erase("--older-than 730")
