@@ -3,6 +3,7 @@
 import dataclasses
 import inspect
 import pickle
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -38,6 +39,7 @@ def example_error(cls):
         return cls("message")
     arguments = {
         "errors": [FieldError(field="total", reason="is wrong")],
+        "failures": [SimpleNamespace(order_id="o1", cause="it is unknown", position=1)],
         "problem": example_value(FileProblem),
         "reason": Text("cannot ship ", product("CUP", 2)),
     }
