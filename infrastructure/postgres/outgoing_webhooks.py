@@ -56,10 +56,23 @@ class PostgresOutgoingWebhooks:
             connection.execute(_DETECT_TIMELINE_CHANGE)
             return int(_execute(connection, "sequence_offset")[0][0])
 
-    def enqueue(self, endpoint: int, messages: Sequence[port.Message], guard: Guard) -> None:
+    def enqueue(
+        self,
+        endpoint: int,
+        messages: Sequence[port.Message],
+        guard: Guard,
+        *,
+        set_aside: Sequence[port.SetAsideOrder],
+        resumed: Sequence[str],
+    ) -> None:
         with self._database.connection() as connection, transaction(connection):
             guard(connection)
             _execute(connection, "enqueue", endpoint=endpoint, rows=_to_json(messages))
+            if set_aside or resumed:
+                _execute(connection, "set_aside", endpoint=endpoint, rows=_to_json(set_aside), resumed=list(resumed))
+
+    def set_aside_orders(self, endpoint: int) -> Sequence[port.SetAsideOrder]:
+        return [port.SetAsideOrder(*row) for row in self._query("set_aside_orders", endpoint=endpoint)]
 
     def count_pending(self, endpoint: int) -> int:
         return int(self._query("count_pending", endpoint=endpoint)[0][0])

@@ -3,29 +3,38 @@
 The sender reads new events and queues a webhook in the database for each event that the endpoint subscribes to. It
 sends webhooks with the same order ID one at a time, oldest first. If a webhook fails, later webhooks with that order ID
 wait. Webhooks for other orders do not wait for a failed or slow webhook.
+
+If an order is damaged, the sender sets it aside: it stores the position from which the order's webhooks are missing,
+and skips its events. It retries such orders at intervals, and queues an order's missed webhooks before any later one.
 """
 
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from hashlib import sha256
 from http import HTTPStatus
+from itertools import islice
 from threading import Event, Semaphore
 
 from orderwright.application.back_office.outgoing_webhooks.event_types import matching_types
 from orderwright.application.back_office.outgoing_webhooks.message_builder import MessageBuilder
 from orderwright.application.back_office.outgoing_webhooks.signing import decrypt_secrets, send_signed
 from orderwright.application.pipeline.breakers.model import State
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.engine.retry import RetryPolicy
 from orderwright.application.pipeline.feed.reader import type_names
 from orderwright.application.pipeline.leases.manager import Lease
+from orderwright.application.pipeline.order_views import read_each
 from orderwright.application.pipeline.ports import outgoing_webhooks
 from orderwright.application.pipeline.ports.dead_letters import DeadLetterStore, RejectedMessage
 from orderwright.application.pipeline.ports.encryption import Decryptor
 from orderwright.application.pipeline.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
 from orderwright.application.support.concurrency.randomness import default_rng
 from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.application.support.diagnostics.logger import get_logger
+from orderwright.domain.streams import order_id_of
 from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker, indicates_outage
 
 log = get_logger()
@@ -37,6 +46,8 @@ BATCH_TIME_S = 0.5
 CONCURRENCY = 8
 RETRY_CONCURRENCY = 4  # lower, so that orders that keep timing out cannot occupy every connection
 MAX_BACKOFF_S = 3_600.0
+SET_ASIDE_RETRY_S = 10.0
+ORDERS_PER_RETRY = 100
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +55,7 @@ class SenderDependencies:
     """The components that the senders of all endpoints share."""
 
     store: outgoing_webhooks.OutgoingWebhookStore
+    events: EventReader
     open_feed: Callable[[], EventFeed]
     messages: MessageBuilder
     open_client: Callable[[str], outgoing_webhooks.WebhookClient]
@@ -61,11 +73,15 @@ class EndpointSender:
         self._dependencies = dependencies
         self._store = dependencies.store
         self._types = matching_types(endpoint.events)
-        self._filter = EventFilter(types=type_names(source for kind in self._types for source in kind.sources))
+        self._filter = EventFilter(
+            types=type_names(source for kind in self._types for source in kind.sources), with_unknown=True
+        )
         self._secrets = decrypt_secrets(endpoint, dependencies.keys)
         self._feed = dependencies.open_feed()
         checkpoint = self._feed.checkpoint(endpoint.subscription)
         self._position = checkpoint or 0
+        self._set_aside = {order.order_id: order.position for order in self._store.set_aside_orders(endpoint.id)}
+        self._retry_at = float("-inf")
         self.active = checkpoint is not None  # the endpoint may have just been removed
         self.has_deliveries = True  # as of the last `enqueue`
         self._breaker = EndpointBreaker()
@@ -83,21 +99,19 @@ class EndpointSender:
         self._client.close()
 
     def enqueue(self) -> bool:
-        """Queue the next page of events. Return whether the subscription advanced."""
+        """Queue the next page of events. Return whether the subscription advanced, or an order was resumed."""
         limit = MAX_PENDING_WITH_REJECTIONS if self._breaker.has_rejections else MAX_PENDING
         pending = self._store.count_pending(self._endpoint.id)
         self.has_deliveries = bool(pending or self._in_flight)
         if pending >= limit:
             return False
         page = self._feed.read(self._filter, self._position, None)
+        has_resumed = self._retry_set_aside()
         if page.position == self._position:
-            return False
-        offset = self._store.sequence_offset() if page.events else 0
-        if messages := list(self._dependencies.messages.build(page.events, self._types, offset)):
-            reach("before_webhook_enqueue")
-            self._store.enqueue(self._endpoint.id, messages, self._lease.guard)
-            self.has_deliveries = True
-            reach("after_webhook_enqueue")
+            return has_resumed
+        damaged = {error.order_id: str(error) for error in page.damaged if error.order_id not in self._set_aside}
+        skipped = damaged.keys() | self._set_aside.keys()
+        self._queue([recorded for recorded in page.events if order_id_of(recorded.stream) not in skipped], damaged)
         self._feed.save_checkpoint(self._endpoint.subscription, page.position, self._lease.guard)
         self._position = page.position
         return True
@@ -124,6 +138,51 @@ class EndpointSender:
         stored = self._store_results()
         self._save_health()
         return stored
+
+    def _retry_set_aside(self) -> bool:
+        """Retry the set-aside orders that were tried longest ago, if that is due. Return whether any was resumed."""
+        if not self._set_aside or time.monotonic() < self._retry_at:
+            return False
+        order_ids = list(islice(self._set_aside, ORDERS_PER_RETRY))
+        missed: list[RecordedEvent] = []
+        damaged: dict[str, str] = {}
+        for order_id, events in read_each(self._dependencies.events, order_ids, self._missed_events).items():
+            if isinstance(events, DamagedOrder):
+                damaged[order_id] = str(events)
+            else:
+                missed += events
+        self._queue(missed, damaged, retried=order_ids)
+        has_resumed = any(order_id not in self._set_aside for order_id in order_ids)
+        self._retry_at = time.monotonic() + (0 if has_resumed else SET_ASIDE_RETRY_S)
+        return has_resumed
+
+    def _missed_events(self, order_id: str, history: list[RecordedEvent]) -> list[RecordedEvent]:
+        return [recorded for recorded in history if self._set_aside[order_id] <= recorded.position <= self._position]
+
+    def _queue(
+        self, events: Sequence[RecordedEvent], damaged: Mapping[str, str], *, retried: Sequence[str] = ()
+    ) -> None:
+        """Queue the events' webhooks, and set the damaged orders aside. Resume the other `retried` orders."""
+        offset = self._store.sequence_offset() if events else 0
+        messages, failures = self._dependencies.messages.build_each(events, self._types, offset)
+        failures |= damaged
+        if not (messages or failures or retried):
+            return
+        set_aside = [
+            outgoing_webhooks.SetAsideOrder(order_id, self._set_aside.get(order_id, self._position + 1), reason)
+            for order_id, reason in failures.items()
+        ]
+        resumed = [order_id for order_id in retried if order_id not in failures]
+        reach("before_webhook_enqueue")
+        self._store.enqueue(self._endpoint.id, messages, self._lease.guard, set_aside=set_aside, resumed=resumed)
+        self.has_deliveries |= bool(messages)
+        reach("after_webhook_enqueue")
+        for order_id in retried:
+            del self._set_aside[order_id]  # those that failed again go to the end
+        self._set_aside |= {order.order_id: order.position for order in set_aside}
+        if set_aside and not retried:
+            name = self._endpoint.subscription
+            log.error("webhook.orders_set_aside", name=name, orders=len(set_aside), reason=set_aside[0].reason)
 
     def _post_all(self, deliveries: Sequence[outgoing_webhooks.Delivery]) -> None:
         """Start requests for up to `BATCH_TIME_S`. The deliveries that were not started remain due."""

@@ -119,7 +119,7 @@ class WebhookSender:
             log.warning(
                 "sending webhooks was interrupted", name=endpoint.subscription, reason=str(error), throttle=True
             )
-        except Exception:  # an unreadable event or secret must not stop the other endpoints
+        except Exception:  # an unreadable stock event or secret must not stop the other endpoints
             log.exception("sending webhooks failed", name=endpoint.subscription)
             self._loop.sleep(ERROR_DELAY_S)
         self._end_idle_period(endpoint)

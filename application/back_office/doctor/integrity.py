@@ -9,13 +9,14 @@ from typing import Protocol
 
 from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.application.back_office.reconcile.stock import reconcile_stock
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, IncompleteRead
 from orderwright.application.pipeline.feed.reader import LogReader, Progress, sample_latest
-from orderwright.application.pipeline.order_views import read_histories
+from orderwright.application.pipeline.order_views import read_each, view_of
 from orderwright.application.pipeline.ports.health_queries import OrderDiagnosis
 from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent, StockStore
 from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.application.pipeline.projections.query_interface import Difference, ProjectionStatus, ReadModels
-from orderwright.domain.errors import OrderwrightError, Poison
+from orderwright.domain.errors import Poison
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.stock import Ledger, Stock
 from orderwright.domain.streams import require_order_id, split_fulfillment_id
@@ -24,6 +25,7 @@ SAMPLE_CHECK = "order rows"
 SAMPLE_EVENTS = 500
 SAMPLE_ORDERS = 20
 SNAPSHOT_PAGE_SIZE = 1000
+_REPAIR = 'follow "Repair a damaged order" in the runbook, or run the Orderwright version that wrote the event'
 
 
 class Snapshots(StockStore, Protocol):
@@ -34,10 +36,14 @@ class Snapshots(StockStore, Protocol):
 def examine_sample(store: EventReader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Finding:
     """Detect a corrupted or emptied table from a sample. `--verify-all` compares every row."""
     checkpoint = next(status.position for status in statuses if status.name == "order_summary")
-    histories = read_histories(store, _recently_changed(store))
-    mismatched = sorted(
-        decode_id(order_id) for order_id, events in histories.items() if _differs(events, models, order_id, checkpoint)
-    )
+    try:
+        order_ids = _recently_changed(store)
+    except IncompleteRead as error:
+        order_ids = [error.order_id]
+    results = read_each(store, order_ids, lambda order_id, events: _differs(events, models, order_id, checkpoint))
+    if damaged := [str(result) for result in results.values() if isinstance(result, DamagedOrder)]:
+        return Finding.fail(SAMPLE_CHECK, "; ".join(damaged[:3]), fix=_REPAIR, promise="P4")
+    mismatched = sorted(decode_id(order_id) for order_id, differs in results.items() if differs)
     if mismatched:
         why = f"the read model does not match the events for {', '.join(mismatched[:3])}"
         fix = "rebuild the read models with `orderwright replay order_summary stock_levels`"
@@ -81,6 +87,7 @@ def _recently_changed(store: EventReader) -> list[str]:
 
 def _differs(events: Sequence[RecordedEvent], models: ReadModels, order_id: str, checkpoint: int) -> bool:
     """Return whether the row differs from the events. Skips orders that have events after `checkpoint`."""
+    view_of(order_id, events)  # names the order if its events contradict each other
     summary = fold_order(events)
     if max(event.position for event in events) > checkpoint:
         return False
@@ -92,26 +99,12 @@ def _differs(events: Sequence[RecordedEvent], models: ReadModels, order_id: str,
 
 def _first_unreadable(store: EventReader, on_progress: Progress) -> Finding | None:
     log = LogReader(store)
-    position = 0
     try:
         for page in log.pages():
-            position = page[-1].position
-            on_progress(position, log.end)
+            on_progress(page[-1].position, log.end)
     except Poison as error:
-        return _unreadable(log, position, error)
+        return Finding.fail("events", str(error), fix=_REPAIR, promise="P4")
     return None
-
-
-def _unreadable(log: LogReader, position: int, error: OrderwrightError) -> Finding:
-    """Locate the unreadable event within the page that starts after `position`."""
-    try:
-        for page in log.pages(after=position, size=1):
-            position = page[-1].position
-    except Poison as decode_error:
-        error = decode_error
-    why = f"the first event after position {position} cannot be read: {error}"
-    fix = "restore the event's row in the `events` table from a backup, or run the Orderwright version that wrote the event"
-    return Finding.fail("events", why, fix=fix, promise="P4")
 
 
 def _streams(broken: Sequence[str]) -> Finding:
@@ -148,6 +141,9 @@ def _stock(store: EventReader, on_progress: Progress) -> Finding:
 
 
 def _read_models(differences: Sequence[Difference]) -> Finding:
+    if reasons := [str(difference.row["reason"]) for difference in differences if difference.side == "unreadable"]:
+        fix = f"fix the error of a custom projection. For a damaged event, {_REPAIR}"
+        return Finding.fail("read models", f"a replay fails: {reasons[0]}", fix=fix, promise="P19")
     if differences:
         names = ", ".join(sorted({difference.projection for difference in differences}))
         fix = f"rebuild the read models with `orderwright replay {names.replace(',', '')}`"

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from hashlib import blake2b
 from secrets import token_hex
@@ -15,12 +16,14 @@ from orderwright.application.back_office.outgoing_webhooks.events.base import Ac
 from orderwright.application.back_office.outgoing_webhooks.events.orders import BackorderedOrder
 from orderwright.application.back_office.outgoing_webhooks.events.payments import OWED
 from orderwright.application.back_office.returns.queries import replacement_links
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.engine.promise_reader import PromiseReader
 from orderwright.application.pipeline.engine.stock_cache import StockCache
 from orderwright.application.pipeline.feed.envelope import from_recorded
 from orderwright.application.pipeline.order_views import read_histories, view_of
 from orderwright.application.pipeline.ports.outgoing_webhooks import Message
 from orderwright.application.pipeline.ports.store import EventStore, RecordedEvent, StockStore
+from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import FulfillmentPlanned, OrderPlaced
 from orderwright.domain.order.state import has_backordered_units
@@ -83,6 +86,30 @@ class MessageBuilder:
                     digest = blake2b(identity.encode(), digest_size=16).hexdigest()
                     body = _body(kind.name, recorded.recorded_at, recorded.position + sequence_offset, data)
                     yield Message(f"msg_{digest}", kind.name, subject, body)
+
+    def build_each(
+        self, page: Sequence[RecordedEvent], types: Sequence[EventType], sequence_offset: int
+    ) -> tuple[list[Message], dict[str, str]]:
+        """Return the messages of stock and of the intact orders, and the failure of each other order by its ID."""
+        with suppress(Exception):  # the loop below finds the cause
+            return list(self.build(page, types, sequence_offset)), {}
+        by_order = defaultdict[str, list[RecordedEvent]](list)
+        for recorded in page:
+            by_order[_order_id(recorded)].append(recorded)
+        messages = list(self.build(by_order.pop("", []), types, sequence_offset))
+        failures = {}
+        for order_id, events in by_order.items():
+            try:
+                messages += list(self.build(events, types, sequence_offset))
+            except DamagedOrder as error:
+                failures[order_id] = str(error)
+            except OrderwrightError:
+                raise
+            except Exception as error:  # noqa: BLE001 - its message can quote event data
+                failures[order_id] = str(
+                    DamagedOrder(order_id, f"its webhooks cannot be built ({type(error).__name__})")
+                )
+        return messages, failures
 
     def _with_debts(self, page: Sequence[RecordedEvent]) -> Iterator[_Occurrence]:
         """Yield the changes of what the shop owes outside the gateway."""

@@ -17,9 +17,13 @@ Guard = Callable[[Any], None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventFilter:
-    """The events to read. Empty `types` means all types, `order_id` is encoded, and both times are inclusive."""
+    """The events to read. Empty `types` means all types, `order_id` is encoded, and both times are inclusive.
+
+    `with_unknown` adds the events of orders whose type is unknown, because it may be one of `types` that was damaged.
+    """
 
     types: frozenset[str] = frozenset()
+    with_unknown: bool = False
     order_id: str | None = None
     since: datetime | None = None
     until: datetime | None = None

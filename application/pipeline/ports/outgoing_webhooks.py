@@ -46,6 +46,14 @@ class EndpointStatus:
     lag_s: float
 
 
+class SetAsideOrder(Struct, frozen=True):
+    """A damaged order whose webhooks are not queued from the event `position` on. The order ID is encoded."""
+
+    order_id: str
+    position: int
+    reason: str
+
+
 @redact_repr("body")
 class Message(Struct, frozen=True, gc=False):
     """A webhook to send. Messages with the same `subject` (an order ID, or a warehouse and SKU) are sent in order."""
@@ -132,8 +140,21 @@ class OutgoingWebhookStore(Protocol):
     def sequence_offset(self) -> int:
         """Return what to add to an event's position to get its `sequence`. It grows with each restore or failover."""
 
-    def enqueue(self, endpoint: int, messages: Sequence[Message], guard: Guard) -> None:
-        """Add pending deliveries in the given order. Skip messages that the endpoint already has."""
+    def enqueue(
+        self,
+        endpoint: int,
+        messages: Sequence[Message],
+        guard: Guard,
+        *,
+        set_aside: Sequence[SetAsideOrder],
+        resumed: Sequence[str],
+    ) -> None:
+        """Add pending deliveries in the given order. Skip messages that the endpoint already has.
+
+        In the same transaction, save the orders in `set_aside`, and delete those with the `resumed` IDs.
+        """
+
+    def set_aside_orders(self, endpoint: int) -> Sequence[SetAsideOrder]: ...
 
     def count_pending(self, endpoint: int) -> int: ...
 

@@ -82,6 +82,19 @@ FROM (SELECT id FROM outgoing_webhook_endpoints WHERE id = %(endpoint)s FOR KEY 
 ORDER BY m.ordinality
 ON CONFLICT DO NOTHING
 
+-- name: set_aside
+WITH resumed AS (
+    DELETE FROM outgoing_webhook_set_aside WHERE endpoint = %(endpoint)s AND order_id = ANY (%(resumed)s::text[])
+)
+INSERT INTO outgoing_webhook_set_aside AS old (endpoint, order_id, position, reason)
+SELECT w.id, o.order_id, o.position, o.reason
+FROM (SELECT id FROM outgoing_webhook_endpoints WHERE id = %(endpoint)s FOR KEY SHARE) w,
+    json_to_recordset(%(rows)s::json) AS o(order_id text, position bigint, reason text)
+ON CONFLICT (endpoint, order_id) DO UPDATE SET reason = excluded.reason WHERE old.reason <> excluded.reason
+
+-- name: set_aside_orders
+SELECT order_id, position, reason FROM outgoing_webhook_set_aside WHERE endpoint = %(endpoint)s ORDER BY position
+
 -- name: count_pending
 SELECT count(*) FROM outgoing_webhook_deliveries WHERE endpoint = %(endpoint)s AND state = 'pending'
 

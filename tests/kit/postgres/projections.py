@@ -1,5 +1,7 @@
 """Helpers for read model tests on a real database."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import psycopg
@@ -11,6 +13,7 @@ from orderwright.infrastructure.postgres.projections.queries import ReadModelQue
 
 NAMES = list(READ_MODELS)
 ORDER_MODEL_NAMES = [name for name, model in READ_MODELS.items() if "order" in model.categories]
+STOCK_MODEL_NAMES = [name for name, model in READ_MODELS.items() if "stock" in model.categories]
 
 
 def catch_up(dsn: str, *, page: int = 4000, models: list[Any] | None = None) -> None:
@@ -56,12 +59,26 @@ def queries(dsn: str) -> ReadModelQueries:
     return ReadModelQueries(Database(dsn, size=1))
 
 
+@contextmanager
+def damaged_events(dsn: str, change: str, condition: str) -> Iterator[None]:
+    """Apply an SQL assignment to the matching events, and repair them at the end of the block."""
+    with psycopg.connect(dsn, autocommit=True) as connection:
+        connection.execute("SET session_replication_role = replica")
+        connection.execute(f"CREATE TEMP TABLE intact AS SELECT * FROM events WHERE {condition}".encode())
+        assert connection.execute(f"UPDATE events SET {change} WHERE {condition}".encode()).rowcount
+        yield
+        connection.execute(
+            "UPDATE events e SET type = i.type, schema = i.schema, data = i.data, meta = i.meta "
+            "FROM intact i WHERE e.position = i.position"
+        )
+
+
 def insert_unknown_event(dsn: str, stream: str) -> int:
     """Insert an event of an unknown type and return its position. Its high version avoids conflicts with the test."""
     (row,) = execute(
         dsn,
         "INSERT INTO events (stream, version, type, schema, data, meta) "
-        "VALUES (%s, 30000, 'OrderTeleported', 1, '{}', '{}') RETURNING position",
+        """VALUES (%s, 30000, 'OrderTeleported', 1, '{}', '{"command_id": "new"}') RETURNING position""",
         stream,
     )
     return int(row[0])

@@ -118,7 +118,8 @@ TESTED = {
     "docs/operations/postgres-upgrade.md": (3, "system/docs/test_postgres.py", "kit/postgres/pg_upgrade.py"),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (
-        8,
+        10,
+        "integration/application/back_office/attention/test_damaged_orders.py",
         "system/docs/test_how_to_guides.py",
         "system/docs/test_one_server_operations.py",
         "system/deploy/test_backups.py",

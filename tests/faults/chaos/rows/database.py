@@ -261,14 +261,12 @@ def corrupt_event(run: Run) -> None:
         result = connection.execute(PROJECTED_EVENT).fetchone()
         assert result is not None
         position, data = result
-        before = connection.execute("SELECT max(position) FROM events WHERE position < %s", [position]).fetchone()
-        assert before is not None
         connection.execute("ALTER TABLE events DISABLE TRIGGER USER")
         try:
             connection.execute("UPDATE events SET data = data - 'lines' WHERE position = %s", [position])
             run.record_fault()
             output = run.shop.command_line.read("doctor", "--verify-all")
-            assert f"after position {before[0]} " in output, f"doctor did not report the position: {output[-500:]}"
+            assert f"at position {position})" in output, f"doctor did not report the position: {output[-500:]}"
         finally:
             from psycopg.types.json import Jsonb
 

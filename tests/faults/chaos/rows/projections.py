@@ -93,10 +93,10 @@ def tampered(run: Run) -> None:
 
 @row(
     "F64",
-    "an unknown event stops a read model rebuild",
+    "a read model rebuild sets the order of an unknown event aside",
     group=GROUP,
     level="N",
-    errors=("projection.stopped",),
+    errors=("projection.orders_set_aside",),
 )
 def unknown_event(run: Run) -> None:
     run.submit(10)

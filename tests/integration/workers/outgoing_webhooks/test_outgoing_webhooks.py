@@ -3,7 +3,7 @@
 import json
 from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from threading import Event
@@ -32,6 +32,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.infrastructure.postgres import append_notifier
 from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender, process
+from tests.kit.postgres.projections import damaged_events, queries
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.shop.pipeline import drive
 from tests.kit.silent_listener import SilentAppendListener
@@ -271,6 +272,48 @@ def test_a_label_that_an_operator_confirmed_has_no_carrier(shop, webhooks):
     webhooks.send()
     [event] = receiver.events()
     assert (event["data"]["carrier"], event["data"]["tracking_number"]) == (None, "1Z9")
+
+
+@pytest.mark.parametrize(
+    ("change", "kind"),
+    [("data = '{}'", "OrderPlaced"), ("type = 'Mangled'", "OrderPlaced"), ("meta = '[]'", "HoldPlaced")],
+)
+def test_the_webhooks_of_a_damaged_order_follow_its_repair_in_order(shop, webhooks, change, kind):
+    receiver = webhooks.add("order.*")
+    shop.place("A")
+    shop.handler.execute(HoldOrder("A", reason="OTHER"), actor="test")
+    shop.handler.execute(ReleaseOrder("A", reason="OTHER"), actor="test")
+    shop.place("B")
+    damaged = queries(webhooks.database).attention.damaged_orders()
+    with damaged_events(webhooks.database, change, f"stream = 'order-A' AND type = '{kind}'"):
+        webhooks.send()
+        webhooks.send()
+        assert (receiver.types("A"), receiver.types("B")) == ([], ["order.accepted"])
+        assert damaged.counts() == {"damaged_order": 1}
+    shop.handler.execute(HoldOrder("A", reason="OTHER"), actor="test")
+    webhooks.send()
+    assert receiver.types("A") == ["order.accepted", "order.held", "order.released", "order.held"]
+    assert damaged.counts() == {}
+
+
+def test_a_running_sender_resumes_an_order_whose_earlier_event_was_damaged(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(endpoint_sender, "SET_ASIDE_RETRY_S", 0)
+    monkeypatch.setattr(endpoint_sender, "ORDERS_PER_RETRY", 1)
+    monkeypatch.setattr(process, "MAX_SLEEP_S", 0.02)
+    monkeypatch.setattr(process, "RELOAD_INTERVAL_S", 0.02)
+    receiver = webhooks.add("*")
+    shop.place("A", "B")
+    webhooks.send()
+    for order_id in "AB":
+        shop.handler.execute(HoldOrder(order_id, reason="OTHER"), actor="test")
+    shop.place("C")
+    with ExitStack() as stack:
+        stack.enter_context(damaged_events(webhooks.database, "data = '{}'", "stream = 'order-A' AND version = 1"))
+        with damaged_events(webhooks.database, "data = '{}'", "stream = 'order-B' AND version = 1"):
+            stack.enter_context(webhooks.running())
+            await_that(lambda: receiver.types("C"))
+        await_that(lambda: receiver.types("B") == ["order.accepted", "order.held"])
+        assert receiver.types("A") == ["order.accepted"]
 
 
 def test_failure_delays_only_the_same_order(shop, webhooks):

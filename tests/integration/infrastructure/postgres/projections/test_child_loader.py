@@ -16,7 +16,14 @@ from orderwright.infrastructure.postgres.projections import PostgresRebuild, bul
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.faults.signals import children_of
-from tests.kit.postgres.projections import ORDER_MODEL_NAMES, catch_up, execute, insert_unknown_event, tables
+from tests.kit.postgres.projections import (
+    ORDER_MODEL_NAMES,
+    STOCK_MODEL_NAMES,
+    catch_up,
+    execute,
+    insert_unknown_event,
+    tables,
+)
 from tests.kit.waiting import await_that
 
 BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
@@ -115,10 +122,16 @@ def test_the_parent_applies_later_events_and_excludes_other_rebuilds(database, l
     assert tables(database) == live
 
 
-def test_an_unknown_event_stops_the_projection_of_the_child(database) -> None:
-    insert_unknown_event(database, "order-order.1")
+def test_an_unknown_stock_event_stops_the_projections_of_the_child(database) -> None:
+    insert_unknown_event(database, "stock-berlin+new")
     stopped = {outcome.name for outcome in replay(PostgresRebuild(database)) if "OrderTeleported" in outcome.reason}
-    assert stopped == set(ORDER_MODEL_NAMES)
+    assert stopped == set(STOCK_MODEL_NAMES)
+
+
+def test_both_processes_set_a_damaged_order_aside(database) -> None:
+    insert_unknown_event(database, "order-order.1")
+    outcomes = replay(PostgresRebuild(database))
+    assert [outcome.name for outcome in outcomes if "order.1" in outcome.damaged_orders] == ORDER_MODEL_NAMES
 
 
 def test_a_stopped_replay_saves_the_progress_of_both_processes(database) -> None:

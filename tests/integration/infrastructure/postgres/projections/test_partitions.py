@@ -30,7 +30,7 @@ from orderwright.infrastructure.postgres.projections.row_store import PostgresRo
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import (
     NAMES,
-    ORDER_MODEL_NAMES,
+    STOCK_MODEL_NAMES,
     catch_up,
     execute,
     insert_unknown_event,
@@ -187,7 +187,8 @@ def test_events_are_applied_once_in_stream_order_during_repartitioning(database:
 
 def test_partition_count_changes_when_all_partitions_reach_the_barrier(database: str) -> None:
     partition(database, 2, ["order_summary"])
-    store_events(database, generate_history(68, 150).appended)
+    history = generate_history(68, 200).appended
+    store_events(database, history[:150])
     table, holder, held = acquire_leases(database, "order_summary/1")
     projector = PostgresProjector(database, page=10_000)
     projector.advance(held)
@@ -195,7 +196,7 @@ def test_partition_count_changes_when_all_partitions_reach_the_barrier(database:
     assert not request.done
     line = status(database)[0]
     assert (line.state, line.partitions, line.wanted, line.barrier) == ("repartitioning", 2, 3, max(line.positions))
-    store_events(database, generate_history(69, 50).appended)
+    store_events(database, history[150:])
     projector.advance(held)
     assert status(database)[0].positions == line.positions, "no partition passes the barrier"
     table.unregister(holder)
@@ -232,22 +233,22 @@ def test_out_of_range_partition_count_is_rejected(database: str, number: int) ->
         partition(database, number)
 
 
-def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> None:
+def test_an_unknown_stock_event_stops_its_partition_and_no_other(database: str) -> None:
     history = generate_history(71, 200).appended
     partition(database, 4)
     store_events(database, history[:100])
-    position = insert_unknown_event(database, "order-order.1")
+    position = insert_unknown_event(database, "stock-berlin+new")
     store_events(database, history[100:])
-    stopped = partition_of("order.1", 4)
+    stopped = partition_of("berlin+new", 4)
     projector = PostgresProjector(database)
     results = projector.advance().stopped
     while projector.advance().more:
         pass
     projector.close()
     assert {(stop.name, stop.position) for stop in results} == {
-        (f"{name}/{stopped}", position) for name in ORDER_MODEL_NAMES
+        (f"{name}/{stopped}", position) for name in STOCK_MODEL_NAMES
     }
-    line = status(database)[0]
+    [line] = status(database, ["stock_levels"])
     assert (line.state, line.positions[stopped]) == ("stopped", position - 1)
     assert f"partition {stopped}: " in line.reason
     assert {at for number, at in enumerate(line.positions) if number != stopped} == {line.head}
@@ -256,18 +257,18 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
 
 def test_a_partition_stays_stopped_if_it_caught_up_in_the_same_transaction(database: str) -> None:
     history = generate_history(71, 200).appended
-    partition(database, 2, ["order_summary"])
-    stopped = partition_of("order.1", 2)
+    partition(database, 2, ["stock_levels"])
+    stopped = partition_of("berlin+new", 2)
     store_events(database, history[:100])
-    table, holder, held = acquire_leases(database, f"order_summary/{1 - stopped}")
-    projector = PostgresProjector(database, ["order_summary"])
+    table, holder, held = acquire_leases(database, f"stock_levels/{1 - stopped}")
+    projector = PostgresProjector(database, ["stock_levels"])
     projector.advance(held)
     table.unregister(holder)
     store_events(database, history[100:])
-    position = insert_unknown_event(database, "order-order.1")
+    position = insert_unknown_event(database, "stock-berlin+new")
     projector.advance()
     projector.close()
-    line = status(database)[0]
+    [line] = status(database, ["stock_levels"])
     assert (line.state, line.positions[stopped]) == ("stopped", position - 1)
 
 

@@ -24,8 +24,9 @@ from orderwright.infrastructure.postgres.projections.row_store import PostgresRo
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import (
     NAMES,
-    ORDER_MODEL_NAMES,
+    STOCK_MODEL_NAMES,
     catch_up,
+    damaged_events,
     execute,
     insert_unknown_event,
     queries,
@@ -135,50 +136,50 @@ def test_a_projector_killed_between_rows_and_checkpoint_leaves_neither(database:
     assert verify(database) == []
 
 
-def test_an_unknown_event_stops_the_projections_that_read_it_and_no_other(database: str) -> None:
+def test_an_unknown_stock_event_stops_the_projections_that_read_it_and_no_other(database: str) -> None:
     history = generate_history(7, 120).appended
     store_events(database, history[:60])
-    position = insert_unknown_event(database, "order-order.new")
+    position = insert_unknown_event(database, "stock-berlin+new")
     store_events(database, history[60:])
     projector = PostgresProjector(database)
     stopped = projector.advance().stopped
-    assert [(stop.name, stop.position) for stop in stopped] == [(name, position) for name in ORDER_MODEL_NAMES]
+    assert [(stop.name, stop.position) for stop in stopped] == [(name, position) for name in STOCK_MODEL_NAMES]
     lines = {line.name: line for line in status(database)}
-    assert (lines["order_summary"].state, lines["order_summary"].position) == ("stopped", position - 1)
-    assert "OrderTeleported" in lines["order_summary"].reason
-    assert lines["order_summary"].lag_s > 0
-    assert (lines["stock_levels"].state, lines["stock_levels"].lag_events) == ("running", 0)
+    assert (lines["stock_levels"].state, lines["stock_levels"].position) == ("stopped", position - 1)
+    assert "OrderTeleported" in lines["stock_levels"].reason
+    assert lines["stock_levels"].lag_s > 0
+    assert (lines["order_summary"].state, lines["order_summary"].lag_events) == ("running", 0)
     assert projector.advance().stopped == []
     projector.close()
     assert verify(database) == []
 
 
-def test_stopped_projection_resumes_after_an_upgrade(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    store_events(database, generate_history(8, 100).appended)
-    insert_unknown_event(database, "order-order.1")
-    catch_up(database)
-    upgrade(monkeypatch)
-    catch_up(database)
+def test_a_stopped_projector_resumes_after_another_passes_the_event(database: str) -> None:
+    history = generate_history(9, 160).appended
+    store_events(database, history[:80])
+    with closing(PostgresProjector(database)) as first:
+        with damaged_events(database, "data = '[]'", "position = 1"):
+            assert "stock_levels" in [stop.name for stop in first.advance().stopped]
+        catch_up(database)
+        store_events(database, history[80:])
+        assert first.advance().stopped == []
     assert {(line.state, line.reason, line.lag_events) for line in status(database)} == {("running", "", 0)}
     assert verify(database) == []
 
 
-def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(
+def test_a_newer_projector_applies_the_event_that_an_older_one_set_aside(
     database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     history = generate_history(9, 160).appended
     store_events(database, history[:80])
     insert_unknown_event(database, "order-order.1")
-    old = PostgresProjector(database)
-    assert len(old.advance().stopped) == len(ORDER_MODEL_NAMES)
-    with monkeypatch.context() as patch:
-        upgrade(patch)
-        catch_up(database)
     store_events(database, history[80:])
-    # `attention` rereads the order's history, so it needs the newer projector whenever that order changes.
-    assert {stop.name for stop in old.advance().stopped} <= {"attention"}
-    old.close()
-    assert {line.lag_events for line in status(database) if line.name != "attention"} == {0}
+    catch_up(database)
+    assert {(line.state, line.lag_events) for line in status(database)} == {("running", 0)}
+    assert all("OrderTeleported" in difference.row["reason"] for difference in verify(database))
+    upgrade(monkeypatch)
+    catch_up(database)
+    assert verify(database) == []
 
 
 def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,7 @@ from orderwright.infrastructure.postgres.projections import (
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.logs import capture_logs
-from tests.kit.postgres.projections import NAMES, ORDER_MODEL_NAMES, catch_up, execute, insert_unknown_event, tables
+from tests.kit.postgres.projections import NAMES, STOCK_MODEL_NAMES, catch_up, execute, insert_unknown_event, tables
 from tests.kit.waiting import await_that
 
 
@@ -92,13 +92,14 @@ def test_rebuild_under_traffic_equals_the_projector(database: str, monkeypatch) 
 
 
 @pytest.mark.parametrize("buffer_rows", [5, 10_000])
-def test_a_row_that_cannot_be_saved_stops_the_rebuild_at_its_event(database: str, monkeypatch, buffer_rows) -> None:
+def test_a_row_that_cannot_be_saved_sets_only_its_order_aside(database: str, monkeypatch, buffer_rows) -> None:
     monkeypatch.setattr(bulk_load, "BUFFER_ROWS", buffer_rows)
     store_events(database, generate_history(21, 200).appended)
-    [(position,)] = execute(database, "SELECT max(position) FROM events WHERE type = 'OrderPlaced'")
+    [*_, (position,)] = placed = execute(database, "SELECT position FROM events WHERE type = 'OrderPlaced' ORDER BY 1")
     execute(database, f"ALTER TABLE order_summary_v1 ADD CHECK (placed_position <> {position})")
-    (reason,) = rebuild(database, page=20)
-    assert f"position {position}): CheckViolation" in reason
+    assert rebuild(database, page=20) == []
+    assert execute(database, "SELECT position FROM order_summary_set_aside_v1") == [(position,)]
+    assert execute(database, "SELECT count(*) FROM order_summary_v1") == [(len(placed) - 1,)]
 
 
 def test_rebuild_repairs_manually_changed_rows(database: str) -> None:
@@ -224,13 +225,13 @@ def test_concurrent_rebuild_of_one_projection_is_rejected(database: str) -> None
         assert rebuild(database, ["order_summary"]) == []
 
 
-def test_an_unknown_event_keeps_the_old_tables_of_the_projections_that_read_it(database: str) -> None:
+def test_an_unknown_stock_event_keeps_the_old_tables_of_the_projections_that_read_it(database: str) -> None:
     store_events(database, generate_history(29, 100).appended)
     catch_up(database)
     before = tables(database)
-    insert_unknown_event(database, "order-order.1")
+    insert_unknown_event(database, "stock-berlin+new")
     reasons = rebuild(database)
-    assert len(reasons) == len(ORDER_MODEL_NAMES)
+    assert len(reasons) == len(STOCK_MODEL_NAMES)
     assert all("OrderTeleported" in reason for reason in reasons)
     after = tables(database)
     assert {name: after[name] for name in after if name != "checkpoints"} == {
