@@ -61,7 +61,7 @@ def test_the_roles_of_an_earlier_release_get_the_same_grants(empty_database, rol
     assert new.call("migrate", "grants", "--existing", f"--reader={roles['custom']}").code == 2
 
 
-def test_the_migrations_grant_their_new_tables_to_the_writer_and_the_projector_only(empty_database, roles, tmp_path):
+def test_the_migrations_grant_their_new_tables_to_writers_projectors_and_readers_only(empty_database, roles, tmp_path):
     environment = {"DATABASE_URL": empty_database}
     old = checkout_release(RELEASE_0_7_0, tmp_path / "old", environment)
     assert old.call("migrate", "up").code == 0
@@ -74,7 +74,7 @@ def test_the_migrations_grant_their_new_tables_to_the_writer_and_the_projector_o
     assert new.call("migrate", "up", "--no-refill").code == 0
     migrated = set(execute(empty_database, PRIVILEGES))
     assert migrated >= before
-    assert {role for role, *_ in migrated - before} == {roles["writer"], roles["projector"]}
+    assert {role for role, *_ in migrated - before} == {roles["writer"], roles["projector"], roles["reader"]}
 
     assert new.call("migrate", "grants", "--existing").code == 0
     changed = set(execute(empty_database, PRIVILEGES)) ^ migrated

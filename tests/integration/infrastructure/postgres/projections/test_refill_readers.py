@@ -104,7 +104,7 @@ def test_a_report_sees_the_same_rows_until_the_refill_replaces_them(runtime, dat
 
 
 def test_migrate_up_fails_if_a_read_model_stays_incomplete(runtime, database, tmp_path):
-    execute(database, "ALTER TABLE order_summary_v1 ADD CHECK (total < 0)")
+    execute(database, "ALTER TABLE order_summary_v1 ADD CHECK (current_setting('missing') = '')")
     result = Program(tmp_path, {"DATABASE_URL": database}).call("migrate", "up")
     assert result.code == 1
     assert "order_summary is incomplete" in result.err
