@@ -1,5 +1,5 @@
 -- The one migration of 0.13.0. It ends all earlier releases, which would run simulated services on a live database and
--- would start without the shop's settings file.
+-- would start without the shop's settings file, and whose projectors would not know the orders that are set aside.
 
 -- The first workers of this release record both facts.
 CREATE TABLE live_since (
@@ -29,6 +29,27 @@ SET last_alive_at = CASE
     WHEN EXISTS (SELECT FROM histories JOIN this_history() USING (system, timeline)) THEN now()
     ELSE pg_last_xact_replay_timestamp() END
 WHERE sign_of_restore() IS NULL AND (this_history()).system <> 0;
+
+-- The damaged orders that each projection of orders, and each webhook endpoint, has set aside.
+CREATE TABLE order_summary_set_aside_v1 (
+    order_id text PRIMARY KEY,
+    position bigint NOT NULL,
+    since timestamptz NOT NULL,
+    reason text NOT NULL,
+    tried_at timestamptz NOT NULL
+);
+COMMENT ON COLUMN order_summary_set_aside_v1.position IS 'the first event of the order that is not applied';
+CREATE TABLE overview_set_aside_v1 (LIKE order_summary_set_aside_v1 INCLUDING ALL);
+CREATE TABLE attention_set_aside_v1 (LIKE order_summary_set_aside_v1 INCLUDING ALL);
+CREATE TABLE outgoing_webhook_set_aside (
+    endpoint bigint NOT NULL REFERENCES outgoing_webhook_endpoints ON DELETE CASCADE,
+    order_id text NOT NULL,
+    position bigint NOT NULL,
+    since timestamptz NOT NULL DEFAULT now(),
+    reason text NOT NULL,
+    PRIMARY KEY (endpoint, order_id)
+);
+COMMENT ON COLUMN outgoing_webhook_set_aside.position IS 'the webhooks of the order are not queued from this position on';
 
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
