@@ -60,6 +60,11 @@ def omitted_orders() -> Mapping[str, DamagedOrder]:
     return _omitted.get() or {}
 
 
+def fail(failure: DamagedOrder) -> None:
+    """Raise the failure. A caller that cannot do without the order uses this instead of `omit`."""
+    raise failure
+
+
 def omit(failure: DamagedOrder) -> None:
     """Record that the current result lacks an order. Raises the failure outside `collect_omitted`."""
     omitted = _omitted.get()

@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from orderwright.application.back_office.orders.order_people import order_people
-from orderwright.application.pipeline.damaged_orders import DamagedOrder, omit
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, fail, omit
 from orderwright.application.pipeline.order_views import History, read_each, read_histories, read_originals, view_of
 from orderwright.application.pipeline.ports.encryption import CustomerKey, KeyStore
 from orderwright.application.pipeline.ports.store import EventReader, RecordedEvent
@@ -100,7 +100,7 @@ class OrderReader:
 
     def of(self, owners: Collection[str], *, scan_events: bool = False) -> Iterator[CustomerOrder]:
         """Yield the orders of these key owners."""
-        return self._read(self.index.of(owners, scan_events=scan_events), on_damage=_fail)
+        return self._read(self.index.of(owners, scan_events=scan_events), on_damage=fail)
 
     def all(self) -> Iterator[CustomerOrder]:
         """Yield every order. A damaged order is omitted."""
@@ -173,10 +173,6 @@ class OrderReader:
                 person=person,
                 corrections=tuple(filter(None, later)),
             )
-
-
-def _fail(failure: DamagedOrder) -> None:
-    raise failure
 
 
 def obligations(view: OrderView, *, include_unpaid: bool = False) -> Iterator[str]:

@@ -87,7 +87,7 @@ def outcome_command(
 
 def _newest_first(rows: AttentionRows) -> Iterator[OverdueParcel]:
     after = None
-    while page := rows.late_parcels().page(PageRequest(kind=Kind.OVERDUE_PARCEL, limit=PAGE_SIZE, after=after)):
+    while page := rows.late_parcels().page(PageRequest(Kind.OVERDUE_PARCEL, PAGE_SIZE, after, with_damaged=True)):
         for row in page:
             if row.shipped_at:
                 yield OverdueParcel(row.shipped_at, decode_id(row.order_id), row.parcel, row.tracking)

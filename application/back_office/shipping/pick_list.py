@@ -162,7 +162,7 @@ class PickListQuery:
         """
         if hidden is None:
             hidden = [order_id for order_id, _, _ in self.models.picking(warehouse=warehouse, limit=MAX_RECHECKED)]
-        items = self.models.attention.order_items().page(PageRequest(Kind.PARCEL_CHECK, sys.maxsize))
+        items = self.models.attention.order_items().page(PageRequest(Kind.PARCEL_CHECK, sys.maxsize, with_damaged=True))
         order_ids = list(dict.fromkeys([*(item.order_id for item in reversed(items)), *hidden]))
         parcels: list[ParcelToPull] = []
         for start in range(0, len(order_ids), PAGE):

@@ -19,6 +19,7 @@ from orderwright.application.connectors.shops.order_queue import OrderQueue, Tim
 from orderwright.application.connectors.shops.pass_report import Entry
 from orderwright.application.connectors.shops.stock import Products, StockPublisher
 from orderwright.application.connectors.shops.stock_follower import StockFollower
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.feed.reader import read_pages, type_names
 from orderwright.application.pipeline.leases.manager import Lease
 from orderwright.application.pipeline.ports.event_feed import EventFeed, EventFilter
@@ -166,7 +167,11 @@ class ShopConnector:
                 yield from self._process(cursor, lease, limit)
             if products is None or isinstance(products, Exception):
                 break
-            compared = follower.compare(products, self._cursor(None).position)
+            try:
+                compared = follower.compare(products, self._cursor(None).position)
+            except DamagedOrder as failure:  # a later pass resumes the comparison, as after a crash
+                errors.append(f"cannot follow the shop's stock, because {failure}")
+                break
             errors[:] = compared.errors
             yield from compared.entries
             rising = compared.rising()

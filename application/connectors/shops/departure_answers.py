@@ -36,7 +36,7 @@ def asked_orders(rows: AttentionRows, store: EventReader) -> Iterator[OrderView]
     """Yield the orders with that question. Omit those whose item offers a third answer, which needs a review."""
     seen: set[str] = set()
     after = None
-    while page := rows.order_items().page(PageRequest(kind=Kind.SHOP_CHANGE, limit=PAGE_SIZE, after=after)):
+    while page := rows.order_items().page(PageRequest(Kind.SHOP_CHANGE, PAGE_SIZE, after, with_damaged=True)):
         order_ids = {row.order_id for row in page} - seen
         seen |= order_ids
         for view in readable_views(store, sorted(order_ids)).values():

@@ -13,9 +13,10 @@ from typing import NamedTuple
 from orderwright.application.connectors.shops.api import Product
 from orderwright.application.connectors.shops.stock_commands import recorded_streams
 from orderwright.application.pipeline.bundles.stock import complete_bundles
+from orderwright.application.pipeline.damaged_orders import DamagedOrder, fail
 from orderwright.application.pipeline.engine.batch_processor import TransactionalStore
 from orderwright.application.pipeline.engine.stock_cache import StockCache
-from orderwright.application.pipeline.order_views import PAGE, read_views
+from orderwright.application.pipeline.order_views import PAGE, read_each, view_of
 from orderwright.application.pipeline.ports.shop_store import ShopOrderRow
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.bundles import Component, Recipe
@@ -106,16 +107,27 @@ class SaleableStock:
         return catalog
 
     def figures(
-        self, shop: str, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]], safety_stock: int
+        self,
+        shop: str,
+        products: Sequence[Product],
+        rows: Iterable[tuple[str, ShopOrderRow]],
+        safety_stock: int,
+        *,
+        on_damage: Callable[[DamagedOrder], object] = fail,
     ) -> Iterator[Figure]:
-        """Yield each publishable product with the figure that the shop should have."""
+        """Yield each publishable product with the figure that the shop should have.
+
+        After a call of `on_damage`, a figure can be too high, because it ignores what that order still needs.
+        """
         uncounted = Counter[str]()  # all shops' reserved units that no order here covers
         included = Counter[str]()  # the reserved units in this shop's figures
         for name, row in rows:
             uncounted.update(row.uncounted)
             if name == shop:
                 included.update(row.included)
-        for product, on_sale in self._quantities(self.classify(products).publishable, uncounted, safety_stock):
+        publishable = self.classify(products).publishable
+        demand = self._demand(on_damage)  # before the stock, so that an allocation in between cannot be missed
+        for product, on_sale in self._quantities(publishable, demand, uncounted, safety_stock):
             yield Figure(product, on_sale + included[product.sku], included[product.sku])
 
     def stock_of(self, skus: Collection[str]) -> dict[str, SkuStock]:
@@ -145,7 +157,11 @@ class SaleableStock:
         return {sku: {part.sku for part in recipe if needed[part.sku] > 0} for sku, recipe in parts.items()}
 
     def _quantities(
-        self, products: Sequence[tuple[Product, Recipe]], uncounted: Counter[str], safety_stock: int
+        self,
+        products: Sequence[tuple[Product, Recipe]],
+        demand: Mapping[str, Mapping[str, _Demand]],
+        uncounted: Counter[str],
+        safety_stock: int,
     ) -> Iterator[tuple[Product, int]]:
         """Yield the units on sale. `uncounted` are those that shops reserved for orders which Orderwright lacks."""
         recipes = self.store.bundles.recipes({encode_id(sku) for sku in uncounted})
@@ -153,7 +169,6 @@ class SaleableStock:
         for sku, count in uncounted.items():
             for part in recipes.get(encode_id(sku)) or (Component(sku=encode_id(sku), quantity=1),):
                 reserved[part.sku] += count * part.quantity
-        demand = self._demand()  # before the stock, so that an allocation in between cannot be missed
         for page in batches(products, PAGE):
             stocks = self._stocks({part.sku for _, recipe in page for part in recipe})
             free = {
@@ -179,11 +194,14 @@ class SaleableStock:
             known.update(warehouse_and_sku(stream)[1] for stream in moved)
         return known
 
-    def _demand(self) -> Mapping[str, Mapping[str, _Demand]]:
+    def _demand(self, on_damage: Callable[[DamagedOrder], object]) -> Mapping[str, Mapping[str, _Demand]]:
         """Return, by SKU and order, the units that are backordered or wait for their allocation."""
         demand = defaultdict[str, dict[str, _Demand]](dict)
         for order_ids in batches(self.unshipped_orders(), PAGE):
-            for view in read_views(self.store, order_ids):
+            for view in read_each(self.store, order_ids, view_of).values():
+                if isinstance(view, DamagedOrder):
+                    on_damage(view)
+                    continue
                 digital = {line.number for line in view.placed.lines if line.digital}
                 physical = [units for units in view.order.to_plan() if units.line not in digital]
                 last_parcel = max(view.fulfillments, default=0)

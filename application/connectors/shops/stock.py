@@ -15,6 +15,7 @@ from orderwright.application.connectors.shops.pass_report import Entry
 from orderwright.application.connectors.shops.saleable_stock import SaleableStock
 from orderwright.application.connectors.shops.stock_figures import after_write, agrees
 from orderwright.application.connectors.shops.stock_follower import StockFollower
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.leases.manager import Lease
 from orderwright.application.pipeline.ports.product_catalog import ProductCatalog
 from orderwright.application.pipeline.ports.shop_store import ShopOrderRow, ShopStockRow, ShopStore
@@ -74,16 +75,18 @@ class StockPublisher:
             yield from (Entry("stock", "problem", error) for error in compared.errors)
             followed = {entry.subject for entry in compared.entries}
         suffix = "" if self.settings.publish_stock else ", once publish_stock is on"
-        for product, quantity in self._changes(products, rows):
+        problems = list[str]()
+        for product, quantity in self._changes(products, rows, problems):
             if product.sku not in followed:
                 yield Entry(product.sku, "stock", _describe(product, quantity) + suffix)
+        yield from (Entry("stock", "problem", problem) for problem in problems)
 
     def publish(self, products: Products, errors: list[str], lease: Lease) -> Iterator[Entry]:
         """Write the changed quantities, if that is on. Store the follower's `errors` together with those of the writes."""
         if isinstance(products, Exception):
             errors.append(f"cannot read the shop's stock: {products}")
         elif self.settings.publish_stock:
-            wrong = list(self._changes(products, self.store.units()))
+            wrong = list(self._changes(products, self.store.units(), errors))
             skus = [encode_id(product.sku) for product, _ in wrong]
             rows = self.store.stock_rows(self.name, skus) if self.follower else {}
             has_unread = self.store.has_unread(self.name)
@@ -104,11 +107,19 @@ class StockPublisher:
         yield from (Entry("stock", "problem", error) for error in errors)
 
     def _changes(
-        self, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]]
+        self, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]], errors: list[str]
     ) -> Iterator[tuple[Product, int]]:
-        """Yield each product whose figure in the shop is wrong, with the figure that the shop should have."""
-        for product, quantity, _ in self.saleable.figures(self.name, products, rows, self.settings.safety_stock):
-            if quantity != product.quantity:
+        """Yield each product whose figure in the shop is wrong, with the figure that the shop should have.
+
+        A damaged order may need any unit, so no figure is raised while one is unshipped.
+        """
+        damaged = list[DamagedOrder]()
+        safety_stock = self.settings.safety_stock
+        figures = list(self.saleable.figures(self.name, products, rows, safety_stock, on_damage=damaged.append))
+        errors += (f"no quantity is raised, because {failure}" for failure in damaged)
+        for product, quantity, _ in figures:
+            is_withheld = bool(damaged) and quantity > (product.quantity or 0)
+            if quantity != product.quantity and not is_withheld:
                 yield product, quantity
 
     def _write(

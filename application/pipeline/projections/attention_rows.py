@@ -20,11 +20,15 @@ class Position(NamedTuple):
 
 
 class PageRequest(NamedTuple):
-    """Asks for the `limit` newest items below the position `after`. Without a `kind`, all kinds match."""
+    """Asks for the `limit` newest items below the position `after`. Without a `kind`, all kinds match.
+
+    A damaged order has only the item of its damage, except `with_damaged`, which suits a list of parcels to act on.
+    """
 
     kind: Kind | None
     limit: int
     after: Position | None = None
+    with_damaged: bool = False
 
 
 class OrderItemRow(NamedTuple):

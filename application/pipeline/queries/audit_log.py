@@ -95,6 +95,7 @@ class AuditLogQuery:
         Commands come from a read model. Rather than omit the latest ones, this raises an error if it does not catch up.
         """
         self.await_projector()
+        self.models.decisions(0)  # names the orders that the read model has set aside
         commands = (
             AuditRecord(at, who, "command", kind, *_subject(stream))
             for at, who, stream, kind in self.tables.commands(since, until)

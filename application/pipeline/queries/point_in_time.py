@@ -61,7 +61,8 @@ def read_history(
 
     An event that cannot be decoded is left out, and its order counts as omitted.
     """
-    matching = EventFilter(types=type_names(types), since=since, until=None if isinstance(until, int) else until)
+    until_time = None if isinstance(until, int) else until
+    matching = EventFilter(types=type_names(types), with_unknown=True, since=since, until=until_time)
     for page in read_pages(store.open_feed(), matching, on_damage=omit):
         if events := [recorded for recorded in page.events if until is None or includes(until, recorded)]:
             yield events

@@ -10,7 +10,6 @@ caller can retry the batch.
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from itertools import groupby
 from traceback import format_tb
 
@@ -145,7 +144,7 @@ def _entry(first_missed: EventEnvelope, error: BaseException) -> Entry:
         cause = str(error) if isinstance(error, OrderwrightError) else type(error).__name__
         error = DamagedOrder(first_missed.subject, f"its events cannot be applied ({cause})")
     reason = str(error)[:_MAX_REASON_LENGTH]
-    return Entry(first_missed.subject, first_missed.position, first_missed.at, reason, datetime.now(UTC))
+    return Entry(first_missed.subject, first_missed.position, first_missed.at, reason)
 
 
 def _log_failure(model: Projection, envelope: EventEnvelope, error: BaseException) -> None:

@@ -48,6 +48,7 @@ class _PagedStatement(Generic[Row]):
     def page(self, request: rows.PageRequest) -> list[Row]:
         since, order, key = request.after or (None, "", "")
         page = {"kind": request.kind, "limit": request.limit, "since": since, "order": order, "key": key}
+        page["with_damaged"] = request.with_damaged
         template = _SQL["page"].replace(b"{columns}", ", ".join(self.columns).encode())
         return [self.make_row(row) for row in self._run(template, page)]
 

@@ -229,6 +229,7 @@ class ReadModelQueries:
     def decisions(self, limit: int) -> list[query_interface.Decision]:
         """Return the audit log, newest first."""
         self._refill.require("overview")
+        self._omit_set_aside("overview")
         return [query_interface.Decision(*row) for row in self._rows("decisions", {"limit": limit})]
 
     def counts(self) -> dict[str, int]:

@@ -15,7 +15,7 @@ An event of a newer release counts as damage, and the first projector of that re
 """
 
 from abc import ABC
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import ClassVar, NamedTuple
 
@@ -47,7 +47,6 @@ class Entry(NamedTuple):
     position: int
     since: datetime
     reason: str
-    tried_at: datetime
 
 
 class OrderProjection(BuiltInProjection, ABC):
@@ -83,8 +82,10 @@ def without_set_aside(
     return [envelope for envelope in events if order_of(envelope) not in skipped] if skipped else events
 
 
-def save(connection: Connection, model: OrderProjection, entries: Iterable[Entry]) -> None:
-    PostgresRowStore(connection).upsert(model.set_aside, entries)
+def save(connection: Connection, model: OrderProjection, entries: Collection[Entry]) -> None:
+    if entries:
+        [(tried_at,)] = connection.execute(_SQL["now"])
+        PostgresRowStore(connection).upsert(model.set_aside, [(*entry, tried_at) for entry in entries])
 
 
 def projections_to_retry(connection: Connection) -> set[str]:

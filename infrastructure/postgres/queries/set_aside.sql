@@ -6,6 +6,9 @@ SELECT a.order_id FROM {table} AS a
 -- name: reasons
 SELECT a.order_id, a.reason FROM {table} AS a ORDER BY a.position
 
+-- name: now
+SELECT clock_timestamp()
+
 -- name: projections
 SELECT 'order_summary' WHERE EXISTS (SELECT FROM order_summary_set_aside_v1)
 UNION ALL SELECT 'overview' WHERE EXISTS (SELECT FROM overview_set_aside_v1)

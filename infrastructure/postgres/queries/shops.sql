@@ -139,6 +139,9 @@ SELECT e.data ->> 'order_id' FROM events e
 WHERE e.position > (SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary')
   AND e.type = 'OrderPlaced'
   AND NOT EXISTS (SELECT FROM events closed WHERE closed.stream = e.stream AND closed.type = 'OrderClosed')
+UNION
+SELECT a.order_id FROM order_summary_set_aside_v1 a
+WHERE NOT EXISTS (SELECT FROM events closed WHERE closed.stream = 'order-' || a.order_id AND closed.type = 'OrderClosed')
 
 -- name: products
 SELECT p.shop, p.product_id, p.sku, p.shop_sku FROM shop_products p

@@ -8,6 +8,7 @@ import json
 import re
 import shlex
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
@@ -20,11 +21,14 @@ from orderwright import commands as c
 from orderwright.application.back_office.api.routes import OPERATIONS
 from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import Poison
+from orderwright.domain.outside import ListedCall
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
+from orderwright.infrastructure.encryption import key_store
+from orderwright.infrastructure.gateways.provider_records import ProviderRecords
 from tests.kit.cli_command import COMMAND
 from tests.kit.fixtures.api import connect_arguments
 from tests.kit.orders import order_document
@@ -40,6 +44,8 @@ _STREAMS = "stream ~ '-bad-'"
 DAMAGES = {
     "first event": f"UPDATE events SET data = '{{}}' WHERE type = 'OrderPlaced' AND {_STREAMS}",
     "later events": f"UPDATE events SET data = '[]' WHERE version > 1 AND {_STREAMS}",
+    "unknown type": f"""UPDATE events SET type = 'X'
+        WHERE type = 'HandedOver' AND {_STREAMS} OR (stream, version) = ('order-bad-open', 2)""",
     "misplaced events": f"""UPDATE events SET (type, schema, data) =
         (SELECT type, schema, data FROM events WHERE type = 'StockReceived' LIMIT 1) WHERE type = 'RiskAssessed' AND {_STREAMS}""",
     "key": """UPDATE person_keys SET wrapped = set_byte(wrapped, 20, 255 - get_byte(wrapped, 20))
@@ -322,11 +328,35 @@ def test_recover_reports_a_damaged_order_as_unchecked(shop, damage, simulator, m
     assert outcomes.get("fine-open") != "unchecked"
 
 
+def test_recover_keeps_the_listed_calls_of_a_damaged_order(shop, simulator, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_GATEWAY_URL", simulator.url)
+    call = ListedCall(key="bad-closed:refund:1:1", operation="refund", reference="r", amount=None, at=datetime.now(UTC))
+    monkeypatch.setattr(ProviderRecords, "list_payments", lambda *_: [call])
+    shop.sql(DAMAGES["later events"])
+    assert run("recover --yes").code == 4
+    assert shop.sql("SELECT order_id FROM lost_calls") == [("bad-closed",)]
+
+
+def test_a_parcel_stays_on_the_pull_list_if_only_the_key_is_damaged(shop, monkeypatch):
+    monkeypatch.setattr(key_store, "CACHE_TTL_S", 0.0)
+    shop.pipeline.configure_services(faults_of={})
+    shop.pipeline.client.submit(order_document("bad-mail", customer_id="bad", email="customer@example.com"))
+    shop.pipeline.run_until_idle()
+    assert run("parcels slips bad-mail --file slip.html").code == 0
+    shop.pipeline.client.execute(c.CancelOrder("bad-mail"))
+    shop.sql(DAMAGES["key"])
+    shop.pipeline.run_until_idle()  # the email about the cancellation becomes a dead letter
+    catch_up(shop.url)
+    assert "damaged_order" in run("attention list --json").text
+    assert '"bad-mail"' in run("parcels list --to-pull --json").text
+
+
 def test_an_order_that_was_never_projected_is_named_by_lists_and_stops_every_export_of_a_customer(shop):
     shop.pipeline.client.submit(order_document("bad-new", customer_id="fine"))
     shop.sql("UPDATE events SET data = '{}' WHERE stream = 'order-bad-new'")
     catch_up(shop.url)
-    for line, code in (("orders list", 4), ("customers export fine", 1), ("customers erase fine --dry-run", 1)):
+    exit_codes = {"orders list": 4, "audit export": 4, "customers export fine": 1, "customers erase fine --dry-run": 1}
+    for line, code in exit_codes.items():
         result = run(line)
         assert (result.code, NAMED.findall(result.text)) == (code, ["bad-new"])
 

@@ -127,7 +127,7 @@ class MissingCode(Source):
             yield AttentionItem(
                 kind=Kind.MISSING_CODE,
                 key=name,
-                problem=f"Orders wait, because no running worker has {required_code.title(name)}",
+                problem=f"Orders wait, because {required_code.title(name)} is not deployed",
                 action=required_code.advice_for_staff([name]),
                 actions=(doctor,),
                 command=doctor.command,

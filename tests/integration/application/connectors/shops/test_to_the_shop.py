@@ -6,9 +6,11 @@ from contextlib import suppress
 import pytest
 
 from orderwright.application.pipeline.bundles.models import BundleComponent
-from orderwright.commands import CreateReturn, HoldOrder, ReceiveReturn, SettleReturn, ShipParcel
+from orderwright.commands import AdjustStock, CreateReturn, HoldOrder, ReceiveReturn, SettleReturn, ShipParcel
 from orderwright.domain.errors import BreakerOpen, CommandRefused, Transient
 from orderwright.domain.redaction import unredacted
+from tests.kit.orders import order_document
+from tests.kit.postgres.projections import catch_up, damaged_events
 from tests.kit.servers.fake_shop import is_report
 from tests.kit.shop.connected import STAFF
 
@@ -191,6 +193,24 @@ def test_the_units_of_an_order_that_is_listed_but_not_read_are_not_offered_again
     monkeypatch.setattr(type(shop.connector.store), "due", lambda *_, **__: [])
     shop.sync()
     assert shop.fake.available("CUP") == 15
+
+
+@pytest.mark.parametrize("follow_stock", [False, True])
+def test_a_damaged_order_lets_a_quantity_fall_but_not_rise(connect, follow_stock):
+    shop = connect(settings=STAFF, publish_stock=True, follow_stock=follow_stock)
+    shop.sync()
+    shop.sync()
+    shop.pipeline.client.submit(order_document("phone-1", {"sku": "CUP", "quantity": 1, "amount": 995}))
+    with damaged_events(shop.url, "data = '{}'", "stream = 'order-phone-1'"):
+        catch_up(shop.url)  # sets the order aside before it has a row
+        shop.pipeline.client.execute(AdjustStock(shop.pipeline._default_warehouse, "TEA", -5, reason="broken"))
+        shop.pipeline.client.execute(AdjustStock(shop.pipeline._default_warehouse, "CUP", 5, reason="found"))
+        shop.sync()
+        assert (shop.fake.available("CUP"), shop.fake.available("TEA")) == (20, 15)
+        [status] = shop.runtime.queries.shops()
+        assert "order phone-1 cannot be read" in status.finding.why
+    shop.sync()
+    assert shop.fake.available("CUP") == 24
 
 
 def test_an_outage_opens_the_breaker_and_loses_nothing(connect):
