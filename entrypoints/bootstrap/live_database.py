@@ -13,11 +13,14 @@ from typing import TYPE_CHECKING
 from orderwright.application.pipeline.ports.health_queries import SimulatedServices
 from orderwright.application.pipeline.settings.development import is_development
 from orderwright.application.pipeline.settings.startup_settings import DEMO_LOCK_FILE
+from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import providers
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+
+log = get_logger()
 
 _ON_A_COPY = "To test on a copy of it, follow docs/operations/staging.md"
 
@@ -56,8 +59,8 @@ class LiveRule:
         if self._runtime.is_dry_run:  # the record may need a pending migration
             return False
         store = self._runtime.storage.store()
-        if self._records and self._are_live(services):
-            store.record_live()
+        if self._records and self._are_live(services) and store.record_live():
+            log.info("the database is now live, so it refuses `dev` and simulated or test services")
         self._is_copy = store.restores.is_copy()
         is_live = store.read_live() and not self._is_copy
         if is_live:
@@ -82,7 +85,7 @@ class LiveRule:
         settings = self._runtime.settings
         if not (settings.master_key or settings.previous_master_key):
             raise Misconfigured(
-                f"{live} needs `master_key`, because everyone knows the key for development. Create one with "
+                f"`master_key` is required with {live}, because everyone knows the key for development. Create one with "
                 "`orderwright customers master-key`, and set ORDERWRIGHT_MASTER_KEY or `master_key_file` to it. If the "
                 "database has orders, then run `orderwright customers rewrap`"
             )

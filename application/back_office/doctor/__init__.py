@@ -10,13 +10,14 @@ from functools import partial
 
 from orderwright.application.back_office.doctor import database_faults, etcd, installation
 from orderwright.application.back_office.doctor.findings import Finding
+from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.ports.health_queries import DatabaseFault
 from orderwright.application.pipeline.ports.projector import RefillPending
 from orderwright.application.pipeline.ports.settings_store import AccessRefused
 from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.application.support.user_calls.failures import format_frames, is_interrupt
-from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.errors import DamagedKey, OrderwrightError
 
 log = get_logger()
 
@@ -79,6 +80,8 @@ def run_check(name: str, check: Check) -> list[Finding]:
     except RefillPending:
         why = f"the check `{name}` needs a read model that is being refilled after an upgrade"
         findings.append(Finding.warn(REFILL_CHECK, why, fix="run `orderwright migrate up`, or wait for it to finish"))
+    except (DamagedKey, DamagedOrder) as error:
+        findings.append(Finding.fail(name, str(error), fix='follow "Repair a damaged order" in the runbook'))
     except OrderwrightError as error:
         findings.append(Finding.fail(name, str(error), fix=fix))
     except BaseException as error:  # the shop's code can raise anything, even SystemExit

@@ -351,6 +351,14 @@ def test_a_parcel_stays_on_the_pull_list_if_only_the_key_is_damaged(shop, monkey
     assert '"bad-mail"' in run("parcels list --to-pull --json").text
 
 
+def test_the_refusal_of_a_new_order_names_the_damaged_key(shop, tmp_path):
+    shop.sql(DAMAGES["key"])
+    (tmp_path / "order.json").write_text(json.dumps(order_document("bad-new", customer_id="bad")))
+    result = run("submit order.json")
+    assert result.code != 0
+    assert "the encryption key with ID" in result.text
+
+
 def test_an_order_that_was_never_projected_is_named_by_lists_and_stops_every_export_of_a_customer(shop):
     shop.pipeline.client.submit(order_document("bad-new", customer_id="fine"))
     shop.sql("UPDATE events SET data = '{}' WHERE stream = 'order-bad-new'")

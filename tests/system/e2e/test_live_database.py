@@ -83,8 +83,9 @@ def test_no_simulated_or_test_service_succeeds_a_live_one(program, gateway, simu
     run_briefly(program, gateway.settings | {"ORDERWRIGHT_ALLOW_SIMULATED": "payment"})
 
 
-def test_a_confirmed_copy_of_a_live_database_accepts_simulated_services(program, gateway, simulator):
-    run_briefly(program, gateway.settings)
+def test_a_confirmed_copy_needs_neither_live_services_nor_the_settings_file(program, gateway, simulator):
+    (program.folder / "production.toml").write_text("return_window_days = 14")
+    run_briefly(program, gateway.settings | {"ORDERWRIGHT_CONFIG": "production.toml"})
     assert program.call("resume", "--copy").code == 0
     run_briefly(program, {"ORDERWRIGHT_GATEWAY_URL": simulator.url})
     with program.running("dev", "--workers=1", "--port=0") as dev:
@@ -147,7 +148,7 @@ def test_a_running_simulated_worker_takes_no_order_once_the_database_is_live(
 
 
 def test_a_live_service_needs_a_master_key_and_run_with_the_embedded_database(standalone, gateway):
-    assert "the live payment service needs `master_key`" in refusal(standalone, "run", "--port=0", **gateway.settings)
+    assert "`master_key` is required" in refusal(standalone, "run", "--port=0", **gateway.settings)
     assert "`dev` does not run with the live payment service" in refusal(standalone, "dev", **gateway.settings, **KEY)
     run_briefly(standalone, gateway.settings | KEY)
     assert "this database is live" in refusal(standalone, "dev", **KEY)
