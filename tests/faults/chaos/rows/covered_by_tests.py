@@ -67,7 +67,7 @@ covered_by_tests(
 covered_by_tests(
     "F55",
     "an event of an unknown type or newer version",
-    f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
+    f"{PROJECTOR}::test_an_unknown_stock_event_stops_the_projections_that_read_it_and_no_other",
     f"{CODEC}::test_unknown_type_or_schema_version_raises",
 )
 covered_by_tests(
@@ -104,7 +104,7 @@ covered_by_tests(
     "events, messages, settings or a schema from a newer release",
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
     f"{CODEC}::test_every_stored_example_still_loads",
-    f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
+    f"{PROJECTOR}::test_an_unknown_stock_event_stops_the_projections_that_read_it_and_no_other",
     "tests/unit/infrastructure/messaging/test_wakeup_codec.py::test_invalid_message_is_rejected_without_quoting_its_body",
     "tests/unit/application/pipeline/settings/test_watcher.py::test_invalid_revision_keeps_the_last_valid_one",
     f"{MIGRATE}::test_a_newer_database_is_rejected",
