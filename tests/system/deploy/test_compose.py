@@ -137,7 +137,7 @@ def test_services_that_name_the_settings_file_mount_it() -> None:
         if path := service["environment"].get("ORDERWRIGHT_CONFIG"):
             assert f"${{SETTINGS_FILE:-./deploy/compose/settings.toml}}:{path}:ro" in service["volumes"]
     settings, origins = load(environment={}, file=ROOT / "deploy" / "compose" / "settings.toml")
-    assert (settings, set(origins.values())) == (Settings(), {"default"})
+    assert (dict(settings), set(origins.values())) == (dict(Settings()), {"default"})
 
 
 @pytest.mark.parametrize("name", ["cli", "migrate"])
