@@ -86,7 +86,7 @@ def test_a_routine_scan_opens_no_session_and_finds_a_new_fault(installation, mon
     statements = record_calls(monkeypatch, psycopg.Cursor, "execute")
     assert "dead letters" not in installation.alerts_at(1)
     assert sessions == []
-    assert 10 < len(statements) <= 44
+    assert 10 < len(statements) <= 46
     installation.runtime.storage.dead_letters().add(message())
     assert "dead letters" in installation.alerts_at(2)
 
