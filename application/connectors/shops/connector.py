@@ -170,7 +170,7 @@ class ShopConnector:
             try:
                 compared = follower.compare(products, self._cursor(None).position)
             except DamagedOrder as failure:  # a later pass resumes the comparison, as after a crash
-                errors.append(f"cannot follow the shop's stock, because {failure}")
+                products = failure  # nothing is published, because it could overwrite what staff have typed
                 break
             errors[:] = compared.errors
             yield from compared.entries

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta, tzinfo
 from itertools import takewhile
-from typing import Protocol
+from typing import Protocol, get_args
 
 from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import read_pages, type_names
@@ -16,6 +16,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.order_view import OrderView, with_originals
+from orderwright.domain.stock import StockEvent
 from orderwright.domain.text import Text
 
 AsOf = int | datetime
@@ -62,7 +63,9 @@ def read_history(
     An event that cannot be decoded is left out, and its order counts as omitted.
     """
     until_time = None if isinstance(until, int) else until
-    matching = EventFilter(types=type_names(types), with_unknown=True, since=since, until=until_time)
+    names = type_names(types)
+    reads_orders = not names <= type_names(get_args(StockEvent))
+    matching = EventFilter(types=names, with_unknown=reads_orders, since=since, until=until_time)
     for page in read_pages(store.open_feed(), matching, on_damage=omit):
         if events := [recorded for recorded in page.events if until is None or includes(until, recorded)]:
             yield events
