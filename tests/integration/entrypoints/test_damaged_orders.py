@@ -272,13 +272,20 @@ def problem(request, before, after):  # noqa: PLR0911 - one result per rule
     return ""
 
 
-def test_every_read_works_for_the_other_orders_and_names_the_damaged_one(shop, simulator, monkeypatch):
+@pytest.mark.parametrize(
+    "damages",
+    [
+        ("later events", "key"),
+        pytest.param(("first event", "unknown type", "misplaced events"), marks=pytest.mark.night),
+    ],
+)
+def test_every_read_works_for_the_other_orders_and_names_the_damaged_one(shop, simulator, monkeypatch, damages):
     monkeypatch.setenv("ORDERWRIGHT_GATEWAY_URL", simulator.url)
     problems = []
     with api_server(shop.url) as api:
         catch_up(shop.url)
         before = walk(shop, api)
-        for damage in DAMAGES:
+        for damage in damages:
             with shop.damaged(damage):
                 after = walk(shop, api)
             for request, result in after.items():

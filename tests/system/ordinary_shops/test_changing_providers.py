@@ -880,6 +880,7 @@ def upgrade(team, **settings):
 
 
 @pytest.mark.parametrize("has_gateway", [True, False])
+@pytest.mark.night
 def test_at_an_upgrade_a_backorder_waits_until_its_gateway_is_back(automatic, has_gateway):
     team = automatic
     team.deploy()
@@ -894,6 +895,7 @@ def test_at_an_upgrade_a_backorder_waits_until_its_gateway_is_back(automatic, ha
     assert team.items() == []
 
 
+@pytest.mark.night
 def test_at_an_upgrade_a_backorder_waits_until_its_stripe_account_is_back(automatic, accounts):
     team = automatic
     first, second = accounts
@@ -912,6 +914,7 @@ def test_at_an_upgrade_a_backorder_waits_until_its_stripe_account_is_back(automa
 
 
 @pytest.mark.parametrize("service", ["carrier", "warehouse"])
+@pytest.mark.night
 def test_at_an_upgrade_another_shipping_service_gets_its_own_number(team, service):
     team.old.behave(pick_ms=NEVER_MS)
     team.deploy(warehouse_service=team.old.url)
@@ -921,6 +924,7 @@ def test_at_an_upgrade_another_shipping_service_gets_its_own_number(team, servic
 
 
 @pytest.mark.parametrize("behavior", [{}, {"faults_of": NO_LOOKUPS}, {"inquiry_ttl_s": 0.001}])
+@pytest.mark.night
 def test_at_an_upgrade_an_unchanged_gateway_needs_no_working_lookup(automatic, behavior):
     team = automatic
     team.shop.clock.advance(timedelta(days=-8))  # the simulator dates its statement by the real clock
@@ -933,6 +937,7 @@ def test_at_an_upgrade_an_unchanged_gateway_needs_no_working_lookup(automatic, b
     assert keys(team.old, "captures") == ["A-1+1:capture:1"]
 
 
+@pytest.mark.night
 def test_at_an_upgrade_an_adapter_without_records_remains_the_first_provider(team):
     stateless = "orderwright.infrastructure.gateways.inprocess:StatelessServices"
     team.deploy(payment_service=stateless, carrier_service="manual")
@@ -942,6 +947,7 @@ def test_at_an_upgrade_an_adapter_without_records_remains_the_first_provider(tea
     assert team.providers("payment") == team.providers("carrier") == [0]
 
 
+@pytest.mark.night
 def test_at_an_upgrade_an_old_key_proves_nothing_even_if_its_call_ended_recently(automatic):
     team = automatic
     team.deploy()

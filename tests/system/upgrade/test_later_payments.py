@@ -12,6 +12,8 @@ from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.system.upgrade.installation import Installation, day
 from tests.system.upgrade.releases import RELEASE_0_7_0, RELEASE_0_8_0, checkout_release
 
+pytestmark = pytest.mark.night
+
 
 def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database, simulator, tmp_path):
     with closing(FakeWooCommerce(live=True)) as shop:

@@ -4,6 +4,8 @@ import json
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.webhook_receiver import WebhookReceiver
@@ -11,6 +13,8 @@ from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.shop.warehouses import NEVER_MS
 from tests.system.upgrade.installation import Installation, day
 from tests.system.upgrade.releases import RELEASE_0_5_0, RELEASE_0_11_0, checkout_release
+
+pytestmark = pytest.mark.night
 
 LINES = [{"sku": "CUP", "quantity": 2, "amount": 4000}, {"sku": "TEA", "quantity": 1, "amount": 2000}]
 CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 6000}], "cash_on_delivery": 6000}

@@ -1,10 +1,14 @@
 """Follow the upgrade step for orders that release 0.5.0 left without a job after it refused their edit."""
 
+import pytest
+
 from tests.kit.docs.page import run
 from tests.kit.postgres.backups import count_events
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import RELEASE_0_5_0, await_event, checkout_release
+
+pytestmark = pytest.mark.night
 
 LOST_REPLY = {"drop_after": 1.0}
 
