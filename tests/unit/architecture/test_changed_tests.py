@@ -1,11 +1,11 @@
-"""`make test-changed` selects the guards and the tests near a change."""
+"""`make test-changed` selects the guards, the tests of a change's subject and the tests near it."""
 
 import subprocess
 
 import pytest
 
 from tests.kit.paths import ROOT
-from tools.changed_tests import GUARDS, MAX_USERS, changed_files, select
+from tools.changed_tests import FURTHER_SUBJECTS, GUARDS, MAX_USERS, changed_files, read_tests, select
 
 IN_FOLDER = "tests/integration/domain/stock/test_levels.py"
 TESTS = {
@@ -37,8 +37,26 @@ def test_a_change_selects_the_guards_and_its_nearest_tests(changed, near):
     assert select([changed], TESTS) == sorted([*GUARDS, *near])
 
 
-def test_every_guard_exists():
-    assert [name for name in GUARDS if not (ROOT / name).exists()] == []
+@pytest.mark.parametrize(
+    ("changed", "wanted", "unwanted"),
+    [
+        ("domain/process/accounts/balance.py", "features/payments/test_properties.py", "features/stock/"),
+        ("domain/process/accounts/balance.py", "features/payments/test_account_invariants.py", "system/browser/"),
+        ("domain/stock/counts.py", "features/goods/test_properties.py", "features/payments/"),
+        ("entrypoints/cli/stock.py", "features/stock/test_properties.py", "features/returns/"),
+    ],
+)
+def test_a_change_selects_the_models_of_its_subject(changed, wanted, unwanted, monkeypatch):
+    monkeypatch.chdir(ROOT)
+    assert (ROOT / changed).exists()
+    selected = select([changed], read_tests())
+    assert f"tests/{wanted}" in selected
+    assert [name for name in selected if name.startswith(f"tests/{unwanted}")] == []
+
+
+def test_every_guard_and_subject_exists():
+    subjects = [f"tests/features/{subject}" for subjects in FURTHER_SUBJECTS.values() for subject in subjects]
+    assert [name for name in (*GUARDS, *subjects) if not (ROOT / name).exists()] == []
 
 
 @pytest.mark.slow  # the quick tests do not need Git
