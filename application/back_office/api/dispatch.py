@@ -63,6 +63,8 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     key, first_fingerprint, first_result = store.claim(fingerprints)
     fingerprint = fingerprints[key]
     if first_fingerprint != fingerprint:
+        if repeated := _equivalent_command(operation, context, arguments, first_result):
+            return repeated
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
     if first_result is not None:
         result = json.decode(first_result, type=operation.result_type)
@@ -76,6 +78,20 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     if operation.scope is not Scope.SUBMIT and not _has_status(result, Status.DUPLICATE):
         store.complete(key, fingerprint, json.encode(result, enc_hook=encode_text))
     return result
+
+
+def _equivalent_command(
+    operation: Operation, context: Context, arguments: Mapping[str, Any], first_result: bytes | None
+) -> CommandResponse | None:
+    """Return the result if the handler finds that a body is only another spelling of an order's earlier command."""
+    if operation.result_type is not CommandResponse or "order_id" not in arguments:
+        return None
+    with suppress(CommandRefused):
+        result: CommandResponse = operation.function(context, **{**arguments, "dry_run": True})
+        if result.status is Status.DUPLICATE and not result.uncompared:
+            first = json.decode(first_result, type=CommandResponse) if first_result else result
+            return structs.replace(result, effect=first.effect, events=first.events)
+    return None
 
 
 def _has_status(result: object, status: Status) -> bool:

@@ -25,6 +25,7 @@ log = get_logger()
 class _RequestRecovery(OrderCommand):
     operation = "request_recovery"
     records = (RecoveryRequested,)
+    doubts_repetition = False
 
     restore: Restore
 

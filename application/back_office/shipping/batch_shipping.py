@@ -352,6 +352,8 @@ def describe_totals(effects: Iterable[Effect]) -> list[str]:
 class _ShipPlannedParcel(ShipCheckedParcel):
     """Repeats the plan's checks in the transaction, so that a concurrent hold, cancellation or edit stops it."""
 
+    ignored_fields = ("answered", "contents", "export_version", "must_be_printed")
+
     contents: str
     export_version: int | None
     must_be_printed: bool

@@ -279,6 +279,8 @@ class CommandResult(PublicModel):
     """Text for people about what the command did not do, such as a hold that remains or a note that was not stored."""
     values: tuple[TextValue, ...] = field(default=(), compare=False)
     """The SKUs, amounts and times in `notice`."""
+    uncompared: bool = field(default=False, compare=False)
+    """True if the key was used before, but possibly with other data. Check the order if that matters."""
 
     @property
     def applied(self) -> bool:

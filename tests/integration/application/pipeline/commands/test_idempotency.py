@@ -31,8 +31,6 @@ def test_a_key_from_an_earlier_release_counts_only_for_its_order_and_operation(s
         [AppendRequest(lock="o1", expected={"order-o1": 1}, events=[("order-o1", event)], meta=Meta(command_id=stored))]
     )
     assert outcome(shop, CancelOrder("o1", lines={1: 1})) == "duplicate"
-    assert outcome(shop, CancelOrder("o1", lines={1: 2})) == "conflict"
-    assert outcome(shop, CancelOrder("o1")) == "conflict"
     assert outcome(shop, CancelOrder("o2", lines={1: 1})) == "applied"
     assert outcome(shop, HoldOrder("o1")) == "applied"
 
@@ -92,7 +90,7 @@ def test_one_of_two_concurrent_equal_requests_without_a_key_is_applied(shop, sub
         return read_and_wait
 
     with (
-        patch.object(handler, "find_equal_request", then_wait(handler.find_equal_request)),
+        patch.object(handler, "repetition_doubt", then_wait(handler.repetition_doubt)),
         patch.object(stock_handler, "with_repetition_doubt", then_wait(stock_handler.with_repetition_doubt)),
         ThreadPoolExecutor(2) as pool,
     ):

@@ -1,35 +1,31 @@
 """A command with other data than the stored data is applied or refused. It never succeeds without an effect.
 
-Every command has a row, and every field of a command has a second value in its row. The same rows check that every
-command encrypts its free text.
+Every command has a row, and every field of a command has a second value in its row. The same rows check that a
+key with other data is a conflict, and that every command encrypts its free text.
 """
 
-import inspect
-import re
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, date, datetime
-from importlib import import_module
-from pathlib import Path
 
 import pytest
 from msgspec import structs
 
-from orderwright import CommandRefused, CustomStep, StepResult, application
+from orderwright import CommandRefused, CustomStep, StepResult
 from orderwright import commands as c
 from orderwright.application.back_office.custom_steps.commands import AddStep, RepeatStep
 from orderwright.application.back_office.orders.commands import AddComment
 from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.application.back_office.shipping.packing import PackParcel, UnpackParcel
 from orderwright.application.pipeline.commands.command import OrderCommand
-from orderwright.application.pipeline.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.redaction import unredacted
+from tests.kit.commands import all_commands
 from tests.kit.shop.shop import Shop
 
 ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
@@ -43,6 +39,7 @@ EXPORT = CustomStep("export", before="dispatch", run=lambda _order, _key: StepRe
 INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
     "_UndatedCount": "It is `CountStock` with one more doubt.",
+    "_HoldForDays": "It is `HoldOrder` with a duration instead of a deadline.",
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
     "ChangeAddressKeepingHold": "It is `ChangeAddress` without the release of a hold.",
     "ReceiveRest": "It is `ReceiveStock` with a precondition.",
@@ -376,6 +373,14 @@ def explanations(command):
     return {name: values[name] for name in names}
 
 
+def other_requests(command, others):
+    """Yield each valid variant of the command that shares its key. A stock command's key applies to one delivery."""
+    scope = () if isinstance(command, OrderCommand) else ("warehouse", "sku", "delivery", "part")
+    for name in others.keys() - scope:
+        with suppress(CommandRefused):
+            yield replace(command, **{name: others[name]})
+
+
 def free_texts(command):
     """Return `PRIVATE_TEXT` for each field in which a person can write about an order's customer."""
     if not isinstance(command, OrderCommand):
@@ -405,7 +410,10 @@ def test_other_data_is_applied_or_refused(shop, row):
         except CommandRefused:
             return c.CommandResult(status=c.Status.TOO_LATE)
 
-    assert repeat("k").status == "duplicate"
+    assert (repeat("k").status, repeat("k").uncompared) == ("duplicate", False)
+    for other in other_requests(command, row.others):
+        with pytest.raises(c.KeyConflict):
+            shop.handler.execute(other, actor="staff", key="k")
     for key in ("k", ""):
         for name, value in row.others.items():
             assert repeat(key, **{name: value}).status in {"applied", "too_late"}, (key, name)
@@ -430,16 +438,8 @@ def test_free_text_is_stored_only_encrypted(shop, row):
 
 
 def test_every_command_and_each_of_its_fields_has_a_row():
-    root = Path(application.__file__).parent
-    for path in root.rglob("*.py"):
-        if re.search(r"^class \w+\(\w*Command\)", path.read_text(encoding="utf-8"), re.MULTILINE):
-            import_module(".".join([application.__name__, *path.relative_to(root).with_suffix("").parts]))
-    kinds = [OrderCommand, StockCommand, StockBatchCommand]
-    for kind in kinds:
-        kinds += kind.__subclasses__()
-    for kind in kinds:
-        is_base = inspect.isabstract(kind) or (issubclass(kind, OrderCommand) and not hasattr(kind, "operation"))
-        if is_base or kind.__name__ in INTERNAL or not kind.__module__.startswith("orderwright."):
+    for kind in all_commands():
+        if kind.__name__ in INTERNAL:
             continue
         rows = [row for row in ROWS if type(row.command) is kind]
         assert rows, f"add a row for {kind.__name__}"
