@@ -62,9 +62,7 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     fingerprints = {scoped(spelling): _fingerprint(context, spelling, request.body) for spelling in spellings}
     key, first_fingerprint, first_result = store.claim(fingerprints)
     fingerprint = fingerprints[key]
-    if first_fingerprint != fingerprint:
-        if repeated := _equivalent_command(operation, context, arguments, first_result):
-            return repeated
+    if first_fingerprint != fingerprint and not _is_other_spelling(operation, context, arguments, first_result):
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
     if first_result is not None:
         result = json.decode(first_result, type=operation.result_type)
@@ -80,18 +78,21 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     return result
 
 
-def _equivalent_command(
+def _is_other_spelling(
     operation: Operation, context: Context, arguments: Mapping[str, Any], first_result: bytes | None
-) -> CommandResponse | None:
-    """Return the result if the handler finds that a body is only another spelling of an order's earlier command."""
-    if operation.result_type is not CommandResponse or "order_id" not in arguments:
-        return None
-    with suppress(CommandRefused):
-        result: CommandResponse = operation.function(context, **{**arguments, "dry_run": True})
-        if result.status is Status.DUPLICATE and not result.uncompared:
-            first = json.decode(first_result, type=CommandResponse) if first_result else result
-            return structs.replace(result, effect=first.effect, events=first.events)
-    return None
+) -> bool:
+    """Return whether the handler recognizes an order's command as the first one, although the bodies differ."""
+    if not (first_result and operation.result_type is CommandResponse and "order_id" in arguments):
+        return False
+    try:
+        result = operation.function(context, **{**arguments, "dry_run": True})
+    except CommandRefused:
+        return False
+    has_new_notice = result.notice not in {
+        "",
+        json.decode(first_result, type=CommandResponse).notice,
+    }  # as about another note
+    return result.status is Status.DUPLICATE and not (result.uncompared or has_new_notice)
 
 
 def _has_status(result: object, status: Status) -> bool:
