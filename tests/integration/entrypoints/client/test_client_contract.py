@@ -68,6 +68,16 @@ def start(shop, *order_ids):
     shop.worker()
 
 
+def test_reordered_lines_repeat_a_request(client, shop):
+    start(shop, "o1")
+    lines = [commands.NewLine(sku=sku, quantity=1, amount=0) for sku in ("cup", "pot")]
+    first = client.execute(commands.EditOrder("o1", add=lines), key="k")
+    repeat = client.execute(commands.EditOrder("o1", add=lines[::-1]), key="k")
+    assert (repeat.status, repeat.effect) == (Status.DUPLICATE, first.effect)
+    with pytest.raises(KeyConflict):
+        client.execute(commands.EditOrder("o1", add=lines[:1]), key="k")
+
+
 def test_the_listed_items_have_the_keys_that_operations_take(client, shop):
     shop.receive("cup")
     shop.receive("pot")

@@ -1,5 +1,7 @@
 """Processes disagree on the settings that protect personal data."""
 
+import json
+
 import pytest
 
 from orderwright.application.pipeline.submission import parse_order
@@ -74,3 +76,24 @@ def test_a_copy_of_the_erasure_log_that_missed_the_rotation_asks_for_the_previou
     assert "no erasure log" not in site.run("customers rewrap").output
     monkeypatch.delenv("ORDERWRIGHT_PREVIOUS_MASTER_KEY")
     site.erase("--again")
+
+
+def test_a_request_is_compared_after_a_rewrap_and_a_restore_but_not_its_personal_data_after_an_erasure(
+    site, monkeypatch
+):
+    def change(email, code=0):
+        return json.loads(site.run(f"orders change o1 --email {email} --key k --json", code).stdout)
+
+    monkeypatch.setattr("orderwright.application.pipeline.intake.accept.KEY_TTL_S", 0)  # an erasure waits for this long
+    site.deliver(site.order("o1"))
+    assert change("ada@example.com")["status"] == "applied"
+    site.run("payments refund o1 --amount 1.00 --key k")
+    site.deliver()
+    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY", NEW)
+    site.run("customers rewrap")
+    site.restore(site.backup())
+    assert (change("ada@example.com")["uncompared"], change("bob@example.com", 3)["status"]) == (False, "refused")
+    site.erase("--order o1")
+    assert change("ada@example.com") == change("bob@example.com")
+    assert change("ada@example.com")["uncompared"]
+    site.run("payments refund o1 --amount 2.00 --key k", 3)

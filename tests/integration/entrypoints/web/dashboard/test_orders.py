@@ -161,7 +161,8 @@ def test_hold_and_release_record_actor_and_note(shop: PostgresPipeline, admin: B
 
 def test_holds_can_expire_and_are_released_individually(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
-    admin.submit("/order/o1", "/hold/", reason="OTHER", days="2")
+    for days, status in (("2", 303), ("2", 303), ("3", 409)):  # the same form, whose deadline is later each time
+        assert admin.submit("/order/o1", "/hold/", id="a" * 32, reason="OTHER", days=days).status_code == status
     admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
     until = next(event.event.until for event in shop.store.read_orders(["o1"]) if hasattr(event.event, "until"))
     assert timedelta(days=1.9) < until - shop.store.now() < timedelta(days=2.1)

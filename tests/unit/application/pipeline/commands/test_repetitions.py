@@ -246,3 +246,19 @@ def test_the_rest_of_an_invoice_is_not_a_repetition_of_its_first_part(shop):
     part = c.CollectPayment("o1", how="elsewhere", amount=1000)
     results = [outcome(shop, command) for command in (part, part, replace(part, amount=None))]
     assert results == ["applied", DOUBT, "applied"]
+
+
+def test_a_declined_edit_is_no_repetition(shop):
+    picking(shop)
+    edit = c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=1000)], payment="tok_b")
+    shop.world.services.behave(soft_decline_share=1)
+    assert outcome(shop, edit) == "applied"
+    shop.world.services.behave(soft_decline_share=0)
+    assert [outcome(shop, edit), outcome(shop, edit)] == ["applied", DOUBT]
+    assert [each.status for each in shop.view("o1").order.edits] == ["refused", "applied"]
+
+
+def test_a_failed_charge_is_no_repetition(shop):
+    shop.reject_captures()
+    delivered(shop)
+    assert [outcome(shop, c.CollectPayment("o1")) for _ in range(2)] == ["applied", "applied"]
