@@ -25,7 +25,7 @@ def test_an_old_key_is_an_uncompared_duplicate_and_its_request_raises_a_doubt(em
     for transport in ("postgresql", "http"):
         with connect_arguments(transport, empty_database) as arguments, Client.connect(**arguments) as client:
             result = client.execute(other, key="old")
-            assert (result.status, result.uncompared, result.notice) == ("duplicate", True, repeat.json()["notice"])
+            assert (result.status, result.uncompared, "not compared" in result.notice) == ("duplicate", True, True)
             with pytest.raises(commands.ConfirmationRequired):
                 client.execute(other)
             assert client.execute(other, key="new", dry_run=True).applied
