@@ -262,3 +262,12 @@ def test_a_failed_charge_is_no_repetition(shop):
     shop.reject_captures()
     delivered(shop)
     assert [outcome(shop, c.CollectPayment("o1")) for _ in range(2)] == ["applied", "applied"]
+
+
+def test_a_repeated_short_pick_without_a_parcel_does_not_apply_to_the_next_parcel(shop):
+    picking(shop)
+    shop.fill("south", cup=3, pot=1)
+    report = c.ReportShortPick("o1", lines={1: 3, 2: 1})
+    assert outcome(shop, replace(report, confirm=True)) == "applied"
+    assert [warehouse for warehouse, _ in shop.parcels()] == ["south"]
+    assert outcome(shop, report) == DOUBT
