@@ -15,10 +15,10 @@ from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.boxes import awaits_last_poll
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.label_holds import release_label_hold
+from orderwright.domain.process.shipping.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.stock.backorders import available_units
 from orderwright.domain.process.stock.parcel_contents import create_parcel, withdraw_parcel

@@ -7,6 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.stock.corrections import RETURNED_BEFORE_COUNT, SHIPPED_BEFORE_COUNT, Period
 from orderwright.domain.stock.events import (
     AllocationReleased,
     BackorderWithdrawn,
@@ -23,8 +24,6 @@ from orderwright.domain.stock.events import (
 )
 from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
 from orderwright.domain.text import Text, plural
-
-SHIPPED_BEFORE_COUNT = "shipped before the count"  # the stock history recognizes this reason, so it must never change
 
 
 class StockCommand(Struct, frozen=True, kw_only=True):
@@ -135,19 +134,40 @@ class Release(StockCommand, frozen=True, kw_only=True):
         return [AllocationReleased(fulfillment_id=self.fulfillment_id, quantity=released)] if released else []
 
 
-class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
-    """Deduct a parcel's allocated units from the stock on hand. `left_at` is its departure time, if that is known.
+class AllowForCount(StockCommand, frozen=True, kw_only=True):
+    """Offset a movement that a count has seen, or request another count if it may have. See `corrections.py`.
 
-    A count since the departure has already deducted the units, so they are added back first. For example, 2 of 100 cups
-    leave, a count finds 98, and then the shipment is reported. The stock stays at 98.
-
-    Counts may rely on that correction once a shipment has had a time. If this one has none, it left at some time in
-    the period `left_between`. A count in that period may have deducted it, so staff are asked to count again.
+    The caller books the movement of `quantity` units itself, in the order that keeps the allocated units on hand.
+    `delivery` is the ID of the movement's transfer, if any.
     """
+
+    quantity: int
+    period: Period
+    at: datetime
+    delivery: str = ""
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        corrections = stock.corrections
+        if not (self.quantity and stock.is_tracked):
+            return []
+        if corrections.include(self.period):
+            # A count that is entered later must find the offset and the movement on the same side of its time.
+            if self.quantity > 0:
+                return [
+                    StockAdjusted(quantity=-self.quantity, reason=RETURNED_BEFORE_COUNT, by="warehouse", at=self.at)
+                ]
+            at = corrections.counted_at or self.at
+            return [StockAdjusted(quantity=-self.quantity, reason=SHIPPED_BEFORE_COUNT, by="warehouse", at=at)]
+        if corrections.may_include(self.quantity, self.period):
+            return [StockCountRequested(delivery=self.delivery, at=self.at)]
+        return []
+
+
+class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
+    """Deduct a parcel's allocated units from the stock on hand. `left_at` is its departure time, if that is known."""
 
     fulfillment_id: str
     left_at: datetime | None = None
-    left_between: tuple[datetime, datetime] | None = None
 
     def decide(self, stock: Stock) -> Sequence[StockEvent]:
         allocated = stock.allocations.get(self.fulfillment_id, 0)
@@ -159,16 +179,7 @@ class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
             )
         if not allocated:
             return []
-        shipped = StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated, at=self.left_at)
-        if self.left_at and stock.counted_at and self.left_at <= stock.counted_at:
-            # With the count's time, the correction is no movement after any count that can still be recorded.
-            added = StockAdjusted(quantity=allocated, reason=SHIPPED_BEFORE_COUNT, by="warehouse", at=stock.counted_at)
-            return [added, shipped]
-        if stock.has_departure_time and stock.counted_at and self.left_between and not self.left_at:
-            earliest, now = self.left_between
-            if stock.is_tracked and earliest <= stock.counted_at:
-                return [shipped, StockCountRequested(delivery="", at=now)]
-        return [shipped]
+        return [StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated, at=self.left_at)]
 
 
 class Adjust(StockCommand, frozen=True, kw_only=True):

@@ -19,8 +19,6 @@ from orderwright.domain.stock.events import (
     StockAdjusted,
     StockCounted,
     StockEvent,
-    StockReceived,
-    StockShipped,
     StockTransferred,
     movements,
 )
@@ -34,15 +32,11 @@ _Correction = StockTransferred | StockAdjusted
 
 
 class Comparison(Struct, frozen=True, kw_only=True):
-    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind.
-
-    `arrived` is the ID of a transfer whose units were added after the count, if there is one.
-    """
+    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind."""
 
     recorded: int
     difference: int
     since: Counter[str]
-    arrived: str = ""
 
     def on_hand(self) -> int:
         """Return the quantity on hand once the difference is booked."""
@@ -87,16 +81,9 @@ def is_large_loss(lost: int, recorded: int) -> bool:
     return lost > LARGE_LOSS and 2 * lost > recorded
 
 
-def has_doubtful_write_off(events: Iterable[object], since: datetime) -> bool:
-    """Return whether a write-off since then may have missed packed units. A later count that includes them settles it."""
-    write_offs = []
-    for event in events:
-        if isinstance(event, StockAdjusted) and event.quantity < 0 and event.at >= since:
-            write_offs.append(event.at)
-        elif isinstance(event, StockCounted) and event.packed_included:
-            # The count settles the write-offs up to `counted_at`, and its own, which is booked at `event.at`.
-            write_offs = [at for at in write_offs if event.counted_at < at < event.at]
-    return bool(write_offs)
+def happened_at(event: object, recorded_at: datetime) -> datetime:
+    """Return the time of an event. A shipment may lack one of its own. The other events without one move no stock."""
+    return getattr(event, "at", None) or recorded_at
 
 
 def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[StockEvent, datetime]]) -> Comparison:
@@ -105,17 +92,12 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     Raises `CommandRefused` if there is a later count, or if more units have left since than were counted.
     """
     since = Counter[str]()
-    arrived = ""
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(Text("a later count, of ", event.counted_at, ", is already recorded"), field="at")
-        # A shipment may lack a time of its own. The other events without one move no stock.
-        happened_at = (event.at or recorded_at) if isinstance(event, StockShipped) else getattr(event, "at", at)
-        if happened_at <= at:
+        if happened_at(event, recorded_at) <= at:
             continue
         since.update(movements(event))
-        if isinstance(event, StockReceived | StockTransferred) and movements(event)["transferred"] > 0:
-            arrived = event.delivery
         if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
             since["adjusted"] -= event.difference
     if counted + since.total() < 0:
@@ -124,7 +106,7 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
             field="quantity",
         )
     recorded = on_hand - since.total()
-    return Comparison(recorded=recorded, difference=counted - recorded, since=since, arrived=arrived)
+    return Comparison(recorded=recorded, difference=counted - recorded, since=since)
 
 
 def _without_transfer_corrections(recent: Iterable[tuple[StockEvent, datetime]]) -> list[tuple[StockEvent, datetime]]:

@@ -103,10 +103,9 @@ class StockCounted(Event, frozen=True, kw_only=True):
 
 
 class StockCountRequested(Event, frozen=True, kw_only=True):
-    """The quantity on hand may be too high, because units of the transfer `delivery` may have been booked twice.
+    """The quantity on hand may be wrong, because a movement may have been booked twice, or after a service's short pick.
 
-    An empty `delivery` means that the cause is a warehouse service's short pick, or its box without a departure time,
-    which a count may already have deducted. The quantity may then also be too low.
+    If `delivery` is not empty, the movement belongs to that transfer, and the quantity can only be too high.
     The needs-attention list has a stock check until staff record a count that they took at or after `at`.
     """
 

@@ -11,6 +11,7 @@ from msgspec import convert
 from msgspec.structs import replace
 
 from orderwright.domain.bundles import Recipe
+from orderwright.domain.stock.corrections import Corrections
 from orderwright.domain.stock.events import (
     AllocationReleased,
     BackorderWithdrawn,
@@ -49,12 +50,11 @@ class _UndoRecord(NamedTuple):
     allocated: int
     backordered: int
     incoming: Mapping[str, Incoming]
-    counted_at: datetime | None
+    corrections: Corrections
     is_tracked: bool
     entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
     position: Fraction | int = 0  # the backorder's sort key, with which it returns to its position in the queue
     claim: Claim = PLAIN_CLAIM
-    has_departure_time: bool = False  # kept only for the events that change an allocation
 
 
 class Ledger:
@@ -73,9 +73,8 @@ class Ledger:
         self._allocations = dict(start.allocations)
         self._backorders = dict(start.backorders)
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
-        self._counted_at = start.counted_at
+        self._corrections = start.corrections
         self._is_tracked = start.is_tracked
-        self._has_departure_time = start.has_departure_time
         self._claims = dict(start.claims)
         self.demand = Counter[tuple[tuple[str, ...], Recipe]]()
         for order_id in start.backorders:
@@ -97,8 +96,7 @@ class Ledger:
             allocations=self._allocations,
             backorders=self._backorders,
             incoming=self._incoming,
-            counted_at=self._counted_at,
-            has_departure_time=self._has_departure_time,
+            corrections=self._corrections,
             claims=self._claims,
             is_tracked=self._is_tracked,
         )
@@ -126,21 +124,26 @@ class Ledger:
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
-                self._has_departure_time |= event.at is not None
             case _:
                 self._apply_booking(event)
         self.version += 1
 
     def propose(self, event: StockEvent) -> None:
         """Apply an uncommitted event so that it can be undone."""
-        totals = (self._on_hand, self._allocated, self._backordered, self._incoming, self._counted_at, self._is_tracked)
+        totals = (
+            self._on_hand,
+            self._allocated,
+            self._backordered,
+            self._incoming,
+            self._corrections,
+            self._is_tracked,
+        )
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 position = self._positions.get(order_id, 0)
                 record = _UndoRecord(event, *totals, self._backorders.get(order_id), position, self._claim_of(order_id))
             case StockAllocated() | AllocationReleased() | StockShipped():
-                entry = self._allocations.get(event.fulfillment_id)
-                record = _UndoRecord(event, *totals, entry, has_departure_time=self._has_departure_time)
+                record = _UndoRecord(event, *totals, self._allocations.get(event.fulfillment_id))
             case _:
                 record = _UndoRecord(event, *totals)
         self._proposed.append(record)
@@ -154,13 +157,12 @@ class Ledger:
         self._allocated = change.allocated
         self._backordered = change.backordered
         self._incoming = change.incoming
-        self._counted_at = change.counted_at
+        self._corrections = change.corrections
         self._is_tracked = change.is_tracked
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
             case StockAllocated() | AllocationReleased() | StockShipped():
-                self._has_departure_time = change.has_departure_time
                 if change.entry is None:
                     self._allocations.pop(change.event.fulfillment_id, None)
                 else:
@@ -204,6 +206,7 @@ class Ledger:
 
     def _apply_booking(self, event: BookingEvent) -> None:
         self._on_hand += sum(movements(event).values())
+        self._corrections = self._corrections.after(event)
         match event:
             case StockReceived(delivery=delivery):
                 if before := self._incoming.get(delivery):
@@ -213,7 +216,6 @@ class Ledger:
             case IncomingStockCancelled(delivery=delivery):
                 self._set_incoming(delivery, None)
             case StockCounted():
-                self._counted_at = event.counted_at
                 self._is_tracked = True
             case StockTrackingChanged():
                 self._is_tracked = event.is_tracked

@@ -6,6 +6,7 @@ from datetime import date, datetime
 from msgspec import Struct, field
 
 from orderwright.domain.bundles import Recipe
+from orderwright.domain.stock.corrections import Corrections
 
 
 class Claim(Struct, frozen=True, kw_only=True, gc=False):
@@ -47,10 +48,7 @@ class Stock(Struct, frozen=True, kw_only=True):
     """The quantities that orders wait for, by order ID, oldest first."""
     incoming: Mapping[str, Incoming] = field(default_factory=dict)
     """The deliveries with outstanding units, by delivery ID."""
-    counted_at: datetime | None = None
-    """The time of the latest stock count."""
-    has_departure_time: bool = False
-    """Whether any shipment was reported with the time at which it left."""
+    corrections: Corrections = Corrections()
     claims: Mapping[str, Claim] = field(default_factory=dict)
     """The terms of the backorders, by order ID."""
     is_tracked: bool = True

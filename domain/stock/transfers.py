@@ -1,17 +1,18 @@
 """Follow the units of one transfer through the stock of all warehouses, so that each is booked exactly once.
 
 A unit that has not been received is in transit, written off as lost, or recorded as back at its origin. A receipt under
-the transfer's ID takes its units from there, at whichever warehouse they turn up. If the records cannot show whether
-a warehouse's stock includes units twice, the command is booked and requests a count at that warehouse.
+the transfer's ID takes its units from there, at whichever warehouse they turn up. If more units arrive than it has,
+the origin's stock may still include them, so the receipt requests a count there.
 """
 
-from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 
 from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.stock.commands import AllowForCount
+from orderwright.domain.stock.corrections import Period
 from orderwright.domain.stock.events import (
     BookingEvent,
     IncomingStockCancelled,
@@ -30,8 +31,7 @@ from orderwright.domain.text import Text, product
 class Transfer:
     """One SKU of a transfer. `first` announced it at `destination`, and `latest` last changed that announcement.
 
-    `sent` is the number of units that the origin has sent and not taken back. `found` holds the units that each
-    warehouse has booked since the transfer left, without taking them from it. `is_origin_reduced` says whether the
+    `sent` is the number of units that the origin has sent and not taken back. `is_origin_reduced` says whether the
     origin has written off any units since the cancellation.
     """
 
@@ -41,19 +41,15 @@ class Transfer:
     sent: int = 0
     outstanding: int = 0
     cancellation: IncomingStockCancelled | None = None
-    found: Counter[str] = field(default_factory=Counter)
     is_origin_reduced: bool = False
 
     def apply(self, warehouse: str, event: BookingEvent) -> None:
         """Apply the SKU's next event at any warehouse."""
         match event:
-            case StockCounted():
-                if self.latest and event.counted_at >= self.first.at:
-                    self.found[warehouse] = max(0, self.found[warehouse] + event.difference)
             case StockAdjusted():
                 if self.cancellation and warehouse == self.first.origin and event.quantity < 0:
                     self.is_origin_reduced = True
-            case StockTrackingChanged():
+            case StockCounted() | StockTrackingChanged():
                 pass
             case _ if event.delivery != self.first.delivery:
                 pass
@@ -64,8 +60,6 @@ class Transfer:
                 self.outstanding = event.outstanding
             case StockReceived() if warehouse == self.destination:
                 self.outstanding = max(0, self.outstanding - event.quantity)
-            case StockReceived():
-                self.found[warehouse] += event.quantity - event.transferred
             case IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
                 self.outstanding = 0
                 self.cancellation = event
@@ -91,13 +85,7 @@ class Transfer:
                 field="delivery",
             )
         taken = 0 if is_returned else min(quantity, self.unreceived())  # returned units are no longer in transit
-        doubtful = set[str]()  # the warehouses whose stock may now include units twice
-        if self.found[warehouse]:
-            doubtful.add(warehouse)
-        if quantity > taken:
-            doubtful.add(origin)  # its stock can still include the other units
-        request = StockCountRequested(delivery=delivery, at=at)
-        requests = [(name, request) for name in sorted(doubtful)]
+        requests = [(origin, StockCountRequested(delivery=delivery, at=at))] if quantity > taken else []
         corrections = self._redirect(warehouse, taken, by=by, at=at) if taken else []
         receipt = StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
         return [*requests, *corrections, (warehouse, receipt)]
@@ -116,6 +104,12 @@ class Transfer:
         rest = replace(before, quantity=before.quantity - units, outstanding=self.outstanding - units, by=by, at=at)
         taken_back = replace(resent, quantity=-units, destination=self.destination)
         return [(self.destination, rest), (origin, taken_back), (origin, resent)]
+
+
+def arrival(first: StockExpected, quantity: int, at: datetime) -> AllowForCount:
+    """Return the command for units that are reported at `at`, and can have arrived at any time since they left."""
+    period = Period(earliest=first.at, is_routine=True)
+    return AllowForCount(quantity=quantity, period=period, at=at, delivery=first.delivery)
 
 
 def count_notice(sku: str, warehouse: str) -> str:

@@ -201,9 +201,10 @@ def warehouse_setups(settings: Settings) -> dict[str, WarehouseSetup]:
             buys_label=warehouse.buys_labels,
             untracked=not warehouse.track_stock,
             skus=frozenset(map(encode_id, warehouse.skus or ())),
+            reports_times=warehouse.reports_times,
         )
         for warehouse in settings.warehouses
-        if warehouse.service or not warehouse.track_stock
+        if warehouse.service or not (warehouse.track_stock and warehouse.reports_times)
     }
 
 

@@ -15,7 +15,7 @@ from orderwright.application.pipeline.submission import parse_note
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.stock.transfers import count_notice
+from orderwright.domain.stock.transfers import arrival, count_notice
 from orderwright.domain.text import Text, join, product
 
 MAX_DELIVERY_ITEMS = 10_000
@@ -211,8 +211,12 @@ def _plan_receipt(
         notices.append(
             Text(product(receipt.sku), f" of transfer {receipt.delivery} was sent to {transfer.destination}")
         )
+    events = transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now)
+    request = (receipt.warehouse, stocks.StockCountRequested(delivery=receipt.delivery, at=context.now))
+    if request not in events and arrival(transfer.first, quantity, context.now).decide(context.stock[receipt.stream()]):
+        events.insert(0, request)
     changes = []
-    for warehouse, event in transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now):
+    for warehouse, event in events:
         history.apply(receipt.stream(warehouse), event)
         changes.append((receipt.stream(warehouse), stocks.Record(event=event)))
         has_notice = excess > 0 and warehouse == origin

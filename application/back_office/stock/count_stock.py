@@ -16,8 +16,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.shipping.printouts import is_on_paper
-from orderwright.domain.stock.counts import Comparison, compare
-from orderwright.domain.stock.transfers import count_notice
+from orderwright.domain.stock.counts import Comparison, compare, happened_at
 from orderwright.domain.streams import fulfillment_stream, require_order_id, split_fulfillment_id
 from orderwright.domain.text import Text, product
 from orderwright.domain.values import by_sku
@@ -41,10 +40,11 @@ class CountStock(StockQuantityCommand):
         at: When they were counted, with a time zone and at most 31 days ago. The default is now.
         packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
             recorded as packed. If false, the units of those parcels are added to the count. Units that staff picked
-            without recording it are not added.
+            without recording it are not added. If true, the count must include every picked unit whose parcel staff
+            have not reported as shipped.
         confirm: Apply the count even if the change is unusually large, or if known movements could explain it: units on
-            the pick list, an expected delivery, a later booking or, without `at`, the last day's shipments and
-            receipts.
+            the pick list that it may have missed, an expected delivery, a later booking or, without `at`, the last day's
+            shipments and receipts that followed the previous count.
     """
 
     operation = "count"
@@ -133,19 +133,17 @@ class CountHistory:
         )
         adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
         remarks = [] if context.stock.version(stream) else ["the SKU is new at this warehouse"]
-        changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
-        if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
-            request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
-            changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
-            remarks.append(count_notice(count.sku, count.warehouse))
         shipped = 0
         receipts = []
         if not count.is_dated():
-            shipped = sum(event.quantity for event in self._shipments(count, at - UNDATED_AGE))
-            shipped -= abs(comparison.since["shipped"])  # these left during the review, and the comparison has them
-            receipts = self._uncounted_receipts(count, at)
+            earliest = at - UNDATED_AGE
+            since = max(earliest, stock.corrections.counted_at or earliest)  # the last count has seen what came before
+            rows = self._events(count, since)
+            moved = [row.event for row in rows if since < happened_at(row.event, row.recorded_at) <= at]
+            shipped = sum(event.quantity for event in moved if isinstance(event, stocks.StockShipped))
+            receipts = [event.quantity for event in moved if isinstance(event, stocks.StockReceived)]
         plan = StockPlan(
-            changes=[(stream, change) for change in changes],
+            changes=[(stream, adjust), (stream, stocks.Record(event=counted))],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
                 on_pick_list=self._units_on_pick_list(count, at, comparison),
@@ -176,19 +174,10 @@ class CountHistory:
         rows = self._recent.get(count.stream(), ())
         return [row for row in rows if row.version <= version and row.recorded_at >= since]
 
-    def _shipments(self, count: CountStock, since: datetime) -> list[stocks.StockShipped]:
-        return [row.event for row in self._events(count, since) if isinstance(row.event, stocks.StockShipped)]
-
-    def _uncounted_receipts(self, count: CountStock, at: datetime) -> list[int]:
-        """Return the quantities that were received in the day before `at`, and after the SKU's latest count."""
-        earliest = at - UNDATED_AGE
-        since = max(earliest, self._context.stock[count.stream()].counted_at or earliest)
-        events = [row.event for row in self._events(count, earliest)]
-        return [each.quantity for each in events if isinstance(each, stocks.StockReceived) and since < each.at <= at]
-
     def _parcel_ids(self, count: CountStock) -> set[str]:
         """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
-        shipped = {event.fulfillment_id for event in self._shipments(count, self._at(count))}
+        events = [row.event for row in self._events(count, self._at(count))]
+        shipped = {event.fulfillment_id for event in events if isinstance(event, stocks.StockShipped)}
         return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
     def _parcel_at(self, name: str, at: datetime) -> fulfillments.Fulfillment:
@@ -214,20 +203,17 @@ class CountHistory:
     def _units_on_pick_list(self, count: CountStock, at: datetime, comparison: Comparison) -> int:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
-        A count that includes the packed parcels still misses one that has left without a report. That causes no doubt
-        while a warehouse service gives departure times for the SKU, because its report then corrects a dated count.
-        The doubt remains if the count takes units from an order, because that order may cancel them before the report.
+        A count that includes the picked units can lack only the boxes that a warehouse service has yet to report. If the
+        service reports times, those correct the count. That is too late for an order that loses its units meanwhile.
         """
         stock = self._context.stock[count.stream()]
-        shipments = self._shipments(count, at - UNDATED_AGE)
-        has_departure_times = stock.has_departure_time and all(event.at for event in shipments)
-        is_correctable = count.is_dated() and count.packed_included and has_departure_times
-        is_corrected_by_reports = is_correctable and comparison.on_hand() >= stock.allocated
+        reports_times = self._context.policy.setup_of(count.warehouse).reports_times
+        is_corrected_by_reports = reports_times and comparison.on_hand() >= stock.allocated
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if parcel.pick and is_corrected_by_reports:
+            if count.packed_included and (is_corrected_by_reports or not parcel.pick):
                 continue
             is_held_box = not parcel.stood_down and (parcel.packed or is_on_paper(parcel))
             if (parcel.picking or is_held_box) and not parcel.has_left():

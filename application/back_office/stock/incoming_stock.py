@@ -1,12 +1,11 @@
 """Commands for stock that has not arrived yet: expected deliveries and transfers between warehouses."""
 
 import datetime as dt
-from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
 
-from orderwright.application.back_office.stock.transfer_history import TransferHistory
 from orderwright.application.pipeline.commands import stock_command
 from orderwright.application.pipeline.commands.handler import CommandHandler
 from orderwright.application.pipeline.commands.validation import not_negative, positive
@@ -15,7 +14,7 @@ from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound
-from orderwright.domain.stock.transfers import count_notice
+from orderwright.domain.stock.transfers import arrival, count_notice
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.domain.text import Text, join, product
 
@@ -185,14 +184,13 @@ class CancelIncomingStock(stock_command.StockCommand):
         for command in commands:
             if (command.stream(), command.delivery) not in known:
                 raise NotFound(f"{command.warehouse} never expected {command.sku} in delivery {command.delivery}")
-        returned = defaultdict[str, list[stock_command.StockCommand]](list)  # transfers that are back at their origin
-        for command in commands:
-            if command.lost is False:
-                returned[command.delivery].append(command)
-        histories = {delivery: TransferHistory(delivery, items, context) for delivery, items in returned.items()}
-        return [command._plan(context, histories.get(command.delivery)) for command in commands]  # noqa: SLF001
+        returned = {command.delivery for command in commands if command.lost is False}
+        announcements = {delivery: context.store.stock.announcements(delivery) for delivery in returned}
+        return [command._plan(context, announcements.get(command.delivery, {})) for command in commands]  # noqa: SLF001
 
-    def _plan(self, context: stock_command.StockContext, history: TransferHistory | None) -> stock_command.StockPlan:
+    def _plan(
+        self, context: stock_command.StockContext, announcements: Mapping[str, stocks.StockExpected]
+    ) -> stock_command.StockPlan:
         """End the delivery. A transfer's units return to its origin, where they are written off if they are lost."""
         stream = self.stream()
         incoming = context.stock[stream].incoming.get(self.delivery)
@@ -226,13 +224,11 @@ class CancelIncomingStock(stock_command.StockCommand):
             loss = stocks.Adjust(quantity=-units, reason=f"lost in transfer {self.delivery}", by=by, at=at)
             changes.append((self.stream(incoming.origin), loss))
         notice = ""
-        if history and not self.lost:
+        if self.lost is False:  # a count at the origin may have found the units already
             origin = self.stream(incoming.origin)
-            transfer = history.find(self)
-            based_on[origin] = history.version(origin)
-            if transfer and transfer.found[incoming.origin]:  # a count or a receipt there may have added the units
-                request = stocks.StockCountRequested(delivery=self.delivery, at=at)
-                changes.append((origin, stocks.Record(event=request)))
+            allowance = arrival(announcements[stream], units, at)
+            changes.append((origin, allowance))
+            if origin in context.stock and allowance.decide(context.stock[origin]):
                 notice = count_notice(self.sku, incoming.origin)
         return stock_command.StockPlan(changes, notice, based_on)
 

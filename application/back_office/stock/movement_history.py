@@ -22,7 +22,7 @@ from orderwright.application.pipeline.ports.store import Meta, RecordedEvent, St
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock.commands import SHIPPED_BEFORE_COUNT
+from orderwright.domain.stock.corrections import SHIPPED_BEFORE_COUNT
 from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
 
 EVENTS_PER_READ = 200

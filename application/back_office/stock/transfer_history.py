@@ -1,4 +1,4 @@
-"""Read what has happened to the transfers that a receipt or a cancellation may concern."""
+"""Read what has happened to the transfers that a receipt may concern."""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence

@@ -27,7 +27,7 @@ operator confirms that the goods have left, or staff remove the shipment or undo
 finding that it has already reported by the conflict's `cause`, so a new wording asks nobody again.
 
 Goods that leave without Orderwright have one path each. Those of an imported order leave in a parcel (`departed_goods`).
-Those that have no order here are stock adjustments (`counter_sales`). `later_stock` tells both whether to deduct them.
+Those that have no order here are stock adjustments (`counter_sales`).
 
 Invariants:
 

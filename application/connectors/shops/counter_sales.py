@@ -14,7 +14,6 @@ from typing import Self
 from orderwright.application.back_office.stock.commands import AdjustStock
 from orderwright.application.connectors.shops import older_orders
 from orderwright.application.connectors.shops.api import CounterMovement, OrderSnapshot
-from orderwright.application.connectors.shops.later_stock import LaterStock
 from orderwright.application.connectors.shops.pass_report import Outcome
 from orderwright.application.pipeline.commands.handler import CommandHandler
 from orderwright.application.pipeline.commands.result import Status
@@ -160,11 +159,6 @@ def _describe(movement: CounterMovement) -> str:
     return f"{abs(movement.quantity)} x {movement.sku} {sale if movement.quantity < 0 else 'restocked'}"
 
 
-def _later_stock(context: StockContext, stream: str, since: datetime) -> LaterStock:
-    rows = context.store.read(context.store.stock.versions_before({stream: since}))
-    return LaterStock(since, [row.event for row in rows])
-
-
 class _Unconfirmed(CommandRefused):
     """Nobody has confirmed that the goods of a restock are back."""
 
@@ -180,27 +174,29 @@ class _AdjustForCounter(AdjustStock):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
-        """Change nothing if a later count covers the movement, and refuse if an adjustment or earlier count may."""
+        """Change nothing if a later count covers the movement, and request a count if an adjustment or count may."""
         [command] = commands
         stream = command.stream()
         at = min(command.movement.at, context.now)
         stock = context.stock[stream]
-        later = _later_stock(context, stream, at)
-        if later.is_counted() or later.opened_at() or not stock.is_tracked:
+        corrections = stock.corrections
+        reserved_at = command.movement.reserved_at  # such goods may have left long before the shop showed that
+        period = stocks.Period(earliest=reserved_at or at, latest=at, may_be_adjusted=True)
+        if corrections.include(period) or corrections.is_opened_since(at) or not stock.is_tracked:
             return [StockPlan()]
-        if command.movement.reserved_at:
-            since_reservation = _later_stock(context, stream, command.movement.reserved_at)
-            if since_reservation.is_counted():  # the goods may have left long before the shop showed that
-                raise CommandRefused("the last count may have included these units. Record a stock count of the SKU")
-            if not since_reservation.opened_at():
+        if reserved_at:
+            is_counted = corrections.counted_at and corrections.counted_at >= reserved_at
+            if not (is_counted or corrections.is_opened_since(reserved_at)):  # the stock has never included the goods
                 return [StockPlan()]
-            later = since_reservation
         if command.movement.needs_count:
             raise _Unconfirmed("the order was never imported. Record a stock count of the SKU")
-        if later.may_include(command.quantity):
-            raise CommandRefused("a later adjustment may already cover it. Record a stock count of the SKU")
         if stock.on_hand + command.quantity < 0:
             raise CommandRefused(f"only {stock.on_hand} were on hand. Record a stock count of the SKU")
         adjust = stocks.Adjust(quantity=command.quantity, reason=command.reason, by=context.actor, at=at)
+        allowance = stocks.AllowForCount(quantity=command.quantity, period=period, at=context.now)
         based_on = {stream: context.stock.version(stream)}
-        return [StockPlan([(stream, adjust)], based_on=based_on, counted_parcels=set(stock.allocations))]
+        return [
+            StockPlan(
+                [(stream, adjust), (stream, allowance)], based_on=based_on, counted_parcels=set(stock.allocations)
+            )
+        ]

@@ -16,7 +16,6 @@ from orderwright.application.back_office.shipping.commands import ShipParcel
 from orderwright.application.connectors.shops import shipments
 from orderwright.application.connectors.shops.api import OrderSnapshot, Shipment
 from orderwright.application.connectors.shops.draft import Draft
-from orderwright.application.connectors.shops.later_stock import LaterStock
 from orderwright.application.pipeline.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.pipeline.commands.result import Effect
 from orderwright.domain import fulfillment as fulfillments
@@ -72,7 +71,7 @@ class ConfirmGoodsLeft(OrderCommand):
         if is_completed_in_shop(view):
             confirmed.append(ShopShipment(id="", at=_completed_at(context)))
         for shipment in confirmed:
-            _confirm(draft, shipment)
+            _record(draft, shipment, left_by=None)  # the goods may have left after the shop showed that
         cancelled = _cancelled_units(draft, confirmed)
         _ask_to_count_cancelled(draft, cancelled)
         expected = Counter({line.id: line.quantity - line.refunded for line in draft.last_read.lines})
@@ -139,7 +138,7 @@ def follow(draft: Draft, order: OrderSnapshot, *, counter_warehouse: str) -> Non
     savepoint = draft.context.stock.savepoint()
     try:
         counter = counter_warehouse if order.is_sold_in_person else ""
-        _record(attempt, shipment, counter, is_in_person=order.is_sold_in_person)
+        _record(attempt, shipment, counter, left_by=shipment.at, is_in_person=order.is_sold_in_person)
     except CommandRefused:
         draft.context.stock.roll_back(savepoint)
     else:
@@ -156,14 +155,9 @@ def _completed_at(context: CommandContext) -> datetime:
     return completed_at
 
 
-def _confirm(draft: Draft, shipment: ShopShipment) -> None:
-    known = set(draft.view.fulfillments)
-    _record(draft, shipment)
-    for number in draft.view.fulfillments.keys() - known:
-        _ask_to_count_again(draft, number, shipment.at)
-
-
-def _record(draft: Draft, shipment: ShopShipment, counter: str = "", *, is_in_person: bool = False) -> None:
+def _record(
+    draft: Draft, shipment: ShopShipment, counter: str = "", *, left_by: datetime | None, is_in_person: bool = False
+) -> None:
     """Hand over the shipment's unshipped goods. The shop already knows, so it gets no report. Raises `CommandRefused`."""
     view = draft.view
     context = draft.context
@@ -195,7 +189,7 @@ def _record(draft: Draft, shipment: ShopShipment, counter: str = "", *, is_in_pe
             tracking=shipment.tracking, carrier=shipment.carrier, by=context.actor, at=context.now
         )
         draft.add(on_fulfillment(draft.view, number, report))
-        _deduct(draft, number, shipment.at)
+        _deduct(draft, number, stocks.Period(earliest=shipment.at, latest=left_by, may_be_adjusted=True))
     for number in sorted(shipments.unreported_parcels(draft).keys() - unreported_before):
         shipments.mark_reported(draft, number, shipment.id)
 
@@ -234,8 +228,8 @@ def _in_stock(context: CommandContext, warehouse: str, sku: str, quantity: int) 
     return max(0, min(quantity, context.stock[stock_stream(warehouse, sku)].allocatable()))
 
 
-def _deduct(draft: Draft, number: int, left_at: datetime) -> None:
-    """Deduct the parcel's units. Ask for a count of those that are missing, allocated, or possibly written off."""
+def _deduct(draft: Draft, number: int, period: stocks.Period) -> None:
+    """Deduct the parcel's units. Ask for a check of those that are missing or allocated to other parcels."""
     context = draft.context
     parcel = draft.view.fulfillments[number]
     if parcel.is_untracked():
@@ -243,32 +237,18 @@ def _deduct(draft: Draft, number: int, left_at: datetime) -> None:
     order_id = draft.view.order_id
     parcel_id = fulfillment_id(order_id, number)
     undeducted: list[Units] = []
-    doubtful: list[Units] = []
     for sku, quantity in sorted(by_sku(parcel.units).items()):
         stream = stock_stream(parcel.warehouse(), sku)
-        later = LaterStock(left_at, context.stock_events_since(stream, left_at))
-        if not context.stock[stream].is_tracked or _is_already_omitted(draft, sku, later):
+        stock = context.stock[stream]
+        if not stock.is_tracked or _is_already_omitted(draft, sku, stock.corrections, period):
             continue
         deducted = _in_stock(context, parcel.warehouse(), sku, quantity)
         if deducted:
+            allowance = stocks.AllowForCount(quantity=-deducted, period=period, at=context.now)
             allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=order_id, quantity=deducted)
-            draft.add(on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id)))
+            draft.add(on_stock(context, stream, allowance, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id)))
         undeducted += take_sku(parcel.units, sku, quantity - deducted)
-        if deducted == quantity and later.may_include(-quantity):
-            doubtful += take_sku(parcel.units, sku, quantity)
     draft.add(request_check(draft.view, number, "undeducted", undeducted, context))
-    draft.add(request_check(draft.view, number, "deduction", doubtful, context))
-
-
-def _ask_to_count_again(draft: Draft, number: int, shown_at: datetime) -> None:
-    """Ask about the SKUs that staff counted after the shop showed them as shipped, because they may have left later."""
-    parcel = draft.view.fulfillments[number]
-    if parcel.is_untracked():
-        return
-    stock = draft.context.stock
-    counts = {units: stock[stock_stream(parcel.warehouse(), units.sku)].counted_at for units in parcel.units}
-    counted = [units for units, counted_at in counts.items() if counted_at and counted_at >= shown_at]
-    draft.add(request_check(draft.view, number, "deduction", counted, draft.context))
 
 
 def _cancelled_units(draft: Draft, confirmed: Sequence[ShopShipment]) -> tuple[Units, ...]:
@@ -307,14 +287,14 @@ def _report_extra_units(draft: Draft, extra: Counter[str]) -> None:
         draft.conflict(f"the shop's order also has {', '.join(goods)}; {advice}", holds_goods=False)
 
 
-def _is_already_omitted(draft: Draft, sku: str, later: LaterStock) -> bool:
+def _is_already_omitted(draft: Draft, sku: str, corrections: stocks.Corrections, period: stocks.Period) -> bool:
     """Return whether the recorded stock stems from a count or an opening stock after the goods had left."""
     context = draft.context
     placed = draft.view.placed
-    if later.is_counted():
+    if corrections.include(period):
         return True
-    opened_at = later.opened_at()
-    if opened_at:  # the connector adds the units of imported, unshipped orders to WooCommerce's quantity
-        return placed.shop.lower() != "woocommerce" or opened_at < placed.placed_at
+    if corrections.is_opened_since(period.earliest):
+        # The connector adds the units of imported, unshipped orders to WooCommerce's quantity.
+        return placed.shop.lower() != "woocommerce" or not corrections.is_opened_since(placed.placed_at)
     streams = [stock_stream(warehouse.id, sku) for warehouse in context.warehouses]
-    return not context.stock_moved_by(streams, later.since)
+    return not context.stock_moved_by(streams, period.earliest)

@@ -4,7 +4,7 @@ These commands follow the one that reads an order, because they lock other stock
 the next read repeats whatever a crash has interrupted.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -17,10 +17,11 @@ from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, stock_stream
-from orderwright.domain.process.core.context import Changes, after
+from orderwright.domain.process.core.context import Changes, after, on_stock
 from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.returns.shop_refunds import settle_with_shop_refund
-from orderwright.domain.stock import StockAdjusted, StockCounted
+from orderwright.domain.redaction import redact_repr
+from orderwright.domain.stock import AllowForCount, Period, StockReceived
 from orderwright.domain.values import Units
 
 
@@ -29,24 +30,27 @@ def finish_returns(
 ) -> Iterator[str]:
     """Finish the returns of the order and its replacements, and restock `parcels`. Yield what was done.
 
-    What is refused or in doubt stays on the needs-attention list.
+    What is refused stays on the needs-attention list.
     """
     restocked_at = order.refunds[-1].at if order.refunds else order.updated_at
     commands = dict[str, OrderCommand]()
     for each in (view, *read_replacements(handler.store, view).values()):
         order_id = decode_id(each.order_id)
         for number, item in each.returns.by_number.items():
-            command = _FinishReturn(order_id, number=number, receives=True)
-            streams = command.stock_streams(each)
-            if streams and not _may_be_booked(handler, streams, restocked_at):
+            command = _FinishReturn(order_id, number=number, restocked_at=restocked_at)
+            if command.stock_streams(each):
                 commands[f"return {number} of order {order_id} received"] = command
             elif item.status is returns.ReturnStatus.RECEIVED and item.shop_refund and not item.outstanding():
-                settle = _FinishReturn(order_id, number=number, receives=False)
+                settle = _FinishReturn(order_id, number=number)
                 commands[f"return {number} of order {order_id} settled"] = settle
     for number in parcels:
-        claim = ResolveParcel(decode_id(view.order_id), parcel=number, resolution=returns.Resolution.NONE, restock=True)
-        if not _may_be_booked(handler, claim.stock_streams(view), restocked_at):
-            commands[f"parcel {number} restocked"] = claim
+        commands[f"parcel {number} restocked"] = _RestockParcel(
+            decode_id(view.order_id),
+            parcel=number,
+            resolution=returns.Resolution.NONE,
+            restock=True,
+            restocked_at=restocked_at,
+        )
     for description, each_command in commands.items():
         try:
             result = handler.execute(replace(each_command, confirm=True), actor=actor)
@@ -58,14 +62,14 @@ def finish_returns(
 
 @dataclass(frozen=True, kw_only=True)
 class _FinishReturn(OrderCommand):
-    """Settle a return that the shop has refunded. With `receives`, first receive the units of a trusted restock."""
+    """Settle a return that the shop has refunded. With `restocked_at`, first receive the units of a trusted restock."""
 
     operation = "shop-return"
     records = (returns.ReturnSettled, returns.ReturnReceived)
     adds_stock = True
 
     number: int
-    receives: bool
+    restocked_at: datetime | None = None
 
     def linked_orders(self, view: OrderView) -> set[str]:
         return {view.paid_order_id()} - {view.order_id}
@@ -76,7 +80,8 @@ class _FinishReturn(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         changes: Changes = ()
-        if restocked := self._to_receive(view):
+        restocked = self._to_receive(view)
+        if restocked and self.restocked_at:
             receipt = returns.Receive(
                 number=self.number,
                 restocked=restocked,
@@ -86,7 +91,7 @@ class _FinishReturn(OrderCommand):
                 note="",
                 at=context.now,
             )
-            changes = restocking.receive(view, receipt, context)
+            changes = _allow_for_counts(restocking.receive(view, receipt, context), self.restocked_at, context)
             view = after(view, changes)
         if view.returns.require(self.number).outstanding():
             return changes
@@ -95,16 +100,25 @@ class _FinishReturn(OrderCommand):
 
     def _to_receive(self, view: OrderView) -> tuple[Units, ...]:
         item = view.returns.require(self.number)
-        is_trusted = self.receives and item.shop_restock and item.shop_restock.is_trusted
+        is_trusted = self.restocked_at and item.shop_restock and item.shop_restock.is_trusted
         return eligibility.units_of(view, item.restocked_only_in_shop()) if is_trusted else ()
 
 
-def _may_be_booked(handler: CommandHandler, streams: Iterable[str], since: datetime) -> bool:
-    """Return whether a count or a manual adjustment since the shop's restock may already include the units."""
-    for row in handler.store.read(handler.store.stock.versions_before(dict.fromkeys(streams, since))):
-        event = row.event
-        if isinstance(event, StockCounted) and event.counted_at >= since:
-            return True
-        if isinstance(event, StockAdjusted) and event.quantity > 0 and not event.by.startswith("shop:"):
-            return True
-    return False
+@redact_repr("note")
+@dataclass(frozen=True, kw_only=True)
+class _RestockParcel(ResolveParcel):
+    """Put the goods of a parcel that came back into stock, as the shop did at `restocked_at`."""
+
+    restocked_at: datetime
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return _allow_for_counts(super().decide(view, context), self.restocked_at, context)
+
+
+def _allow_for_counts(changes: Changes, restocked_at: datetime, context: CommandContext) -> Changes:
+    """Let the stock decide whether it already includes the receipts among the changes."""
+    period = Period(earliest=restocked_at, latest=restocked_at, may_be_adjusted=True)
+    receipts = [(stream, event) for stream, events in changes for event in events if isinstance(event, StockReceived)]
+    for stream, receipt in receipts:
+        changes += on_stock(context, stream, AllowForCount(quantity=receipt.quantity, period=period, at=receipt.at))
+    return changes

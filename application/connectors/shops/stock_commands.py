@@ -51,4 +51,4 @@ class SetTracking(StockCommand):
 def recorded_streams(store: TransactionalStore, book: StockBook, streams: Collection[str]) -> set[str]:
     """Return the streams whose stock anybody has recorded: by a movement, a count or an expected delivery."""
     moved = store.stock.moved_by(streams, store.now() + timedelta(days=1)) if streams else ()
-    return {*moved, *(stream for stream in streams if book[stream].counted_at or book[stream].incoming)}
+    return {*moved, *(stream for stream in streams if book[stream].corrections.counted_at or book[stream].incoming)}

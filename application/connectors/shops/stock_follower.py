@@ -31,7 +31,7 @@ from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.stock import StockShipped, StockTrackingChanged
+from orderwright.domain.stock import Period, StockShipped, StockTrackingChanged
 from orderwright.domain.stock.counts import Comparison
 from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
 from orderwright.domain.variations import Variation
@@ -195,7 +195,8 @@ class StockFollower:
         for sku, shipped_at in self._uncounted_shipments(current, {sku: stock[sku] for sku in idle}).items():
             parent = current.rows[ready[parent_ids[sku]]]
             own = self.saleable.stock_of([parent.sku])[parent.sku]
-            is_counted = any(level.counted_at and level.counted_at > shipped_at for level in own.levels.values())
+            shipment = Period(earliest=shipped_at, latest=shipped_at)
+            is_counted = any(level.corrections.include(shipment) for level in own.levels.values())
             if not (parent.problem or is_counted):
                 problem = f"The stock of {decode_id(parent.sku)} may include units that shipped as {decode_id(sku)}"
                 current.put(self._with_count_request(current, parent, own, problem))
@@ -493,7 +494,8 @@ class StockFollower:
         listed = [row for row in current.rows.values() if row.problem]
         stock = self.saleable.stock_of({row.count_sku for row in listed})
         for row in listed:
-            counts = [level.counted_at for level in stock[row.count_sku].levels.values() if level.counted_at]
+            corrections = [level.corrections for level in stock[row.count_sku].levels.values()]
+            counts = [each.counted_at for each in corrections if each.counted_at]
             if row.problem_since and any(at > row.problem_since for at in counts):
                 current.put(replace(row, problem="", problem_since=None, count_sku=""))
 

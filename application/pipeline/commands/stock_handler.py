@@ -90,7 +90,9 @@ class StockHandler:
         }
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not self.dry_run)
         cache.read(streams)
-        return cache, StockContext(self.store, cache.book(streams), self.warehouses, self.actor, self.store.now())
+        return cache, StockContext(
+            self.store, cache.book(streams), self.warehouses, self.actor, self.store.now(), self.policy
+        )
 
     def resolved(self, parts: Sequence[StockCommand]) -> Sequence[StockCommand]:
         """Return the commands with the SKUs whose stock they change."""

@@ -43,6 +43,7 @@ class WarehouseSettings(_Entry):
     service: WarehouseService = ""
     service_token: SecretStr | None = None
     buys_labels: bool = False
+    reports_times: bool = True
     track_stock: bool = True
     skus: tuple[Annotated[str, Field(min_length=1)], ...] | None = None
 

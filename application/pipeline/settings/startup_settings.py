@@ -317,7 +317,7 @@ class Settings(BaseModel):
         (WarehouseSettings(id="MAIN"),),
         min_length=1,
         description="warehouses to ship from, in order of preference, each with id and optionally countries, service, "
-        "service_token, buys_labels, track_stock and skus",
+        "service_token, buys_labels, reports_times, track_stock and skus",
     )
     warehouse_service: WarehouseService = Field(
         "",

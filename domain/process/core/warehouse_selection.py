@@ -30,13 +30,14 @@ class Warehouse(Struct, frozen=True, kw_only=True):
 
 
 class WarehouseSetup(Struct, frozen=True, kw_only=True):
-    """How a warehouse ships. Each parcel records these values, except `skus`, when it is created."""
+    """How a warehouse ships. Each parcel records the first four values when it is created."""
 
     sender: Sender = "carrier"  # who dispatches the parcels
     own_service: bool = False  # the warehouse names its own service instead of using the default one
     buys_label: bool = False  # the warehouse buys the labels
     untracked: bool = False  # Orderwright does not count the warehouse's stock
     skus: frozenset[str] = frozenset()  # what a warehouse with untracked stock supplies
+    reports_times: bool = True  # its service says when each box left
 
     @classmethod
     def of(cls, parcel: FulfillmentCreated) -> "WarehouseSetup":

@@ -15,17 +15,15 @@ from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.accounts.capture_amounts import parcel_value
-from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_fulfillment, on_order
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.recovery.draft import Call, Draft
-from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping import departures, parcels, picking
 from orderwright.domain.process.shipping.surplus import accept_units, cancelled_surplus, owed_surplus
 from orderwright.domain.process.stock.allocation import allocate, stock_to_allocate
 from orderwright.domain.process.stock.sourcing import split_physical_and_digital
-from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
+from orderwright.domain.streams import fulfillment_id, fulfillment_stream
 from orderwright.domain.values import Money, format_money
 
 _CONCLUDE: Mapping[Step, Callable[[OrderView, JobKey, outside.Answer, Context], StepResult]] = {
@@ -155,30 +153,6 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     return ((fulfillment_stream(view.order_id, number), (handed_over,)), *deductions)
 
 
-def request_recount(view: OrderView, number: int, context: Context) -> Changes:
-    """Ask for a new count if one since the backup may have missed the parcel's units, which are then deducted twice."""
-    parcel = view.fulfillments[number]
-    since = context.restore.since if context.restore else view.placed.placed_at  # a command has no restore
-    is_asked = any(check.cause == "deduction" for check in parcel.checks)
-    if parcel.created is None or parcel.is_untracked() or is_asked:
-        return ()
-    doubtful = []
-    for units in parcel.units:
-        stream = stock_stream(parcel.created.warehouse, units.sku)
-        counted_at = context.stock[stream].counted_at if stream in context.stock else None
-        if counted_at and counted_at > since:
-            doubtful.append(units)
-    return request_check(view, number, "deduction", doubtful, context)
-
-
-def with_count_check(view: OrderView, number: int, report: Changes, context: Context) -> Changes:
-    """Add `request_recount` to an operator's report of a shipment that a restore may have lost."""
-    may_be_lost = HoldReason.RECOVERY in view.order.holds or unrecorded_parcels(view)
-    if view.fulfillments[number].has_left() or not may_be_lost:
-        return report
-    return report + request_recount(after(view, report), number, context)
-
-
 def _ensure_parcel_exists(draft: Draft, number: int) -> str:  # noqa: PLR0911 - one case per reason
     """Allocate stock if the parcel does not exist. Return why that does not produce the lost parcel, or ""."""
     order = draft.view.order
@@ -233,8 +207,6 @@ def _record_parcel(draft: Draft, number: int, response: outside.LostCalls, *, is
     has_left = shipment or (is_captured and not parcel.boxes)  # after a lost cancellation, the capture paid for a box
     if has_left and not (parcel.handed_over or parcel.stood_down or parcel.open):
         draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
-    if draft.view.fulfillments[number].handed_over:
-        draft.apply(request_recount(draft.view, number, draft.context))
 
 
 def _record_report(draft: Draft, number: int, reports: dict[str, outside.PickStatus]) -> None:
@@ -311,9 +283,7 @@ def _record_answer(draft: Draft, job: JobKey, answer: outside.Answer, *, with_ho
     apply = draft.apply if with_holds else draft.apply_without_holds
     apply(conclude(draft.view, job, answer, draft.context).changes)
     if _has_boxes(answer):
-        for number in sorted(_shipped(draft.view) - shipped_before):
-            draft.listed |= {number}
-            draft.apply(request_recount(draft.view, number, draft.context))
+        draft.listed |= _shipped(draft.view) - shipped_before
 
 
 def _has_boxes(answer: outside.Answer) -> bool:

@@ -36,6 +36,7 @@ from orderwright.domain.process.core.context import (
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
 from orderwright.domain.process.shipping.label_holds import release_label_hold
+from orderwright.domain.process.shipping.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.printouts import may_leave_with_old_label
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.process.shipping.text_changes import check_service_shipment
@@ -103,15 +104,16 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 
 
 def deduct_allocated(view: OrderView, number: int, context: Context, left_at: datetime | None = None) -> Changes:
-    """Deduct the units that are allocated to the parcel from the stock on hand."""
-    placed = view.order.placed
-    # A count relies on departure times only for a warehouse service's parcels, so other orders request no new one.
-    is_picked_by_service = any(parcel.last_pick for parcel in view.fulfillments.values())
-    period = (placed.placed_at, context.now) if placed and is_picked_by_service else None
-    shipped = stocks.ConfirmShipped(
-        fulfillment_id=fulfillment_id(view.order_id, number), left_at=left_at, left_between=period
-    )
-    return on_stocks(context, [(stream, shipped) for stream in sorted(view.parcel_stock(number))])
+    """Deduct the units that are allocated to the parcel from the stock on hand, unless a count has done that."""
+    parcel_id = fulfillment_id(view.order_id, number)
+    period = _departure_period(view, number, context, left_at)
+    commands: list[tuple[str, stocks.StockCommand]] = []
+    for stream in sorted(view.parcel_stock(number)):
+        if period:
+            allocated = context.stock[stream].allocations.get(parcel_id, 0)
+            commands.append((stream, stocks.AllowForCount(quantity=-allocated, period=period, at=context.now)))
+        commands.append((stream, stocks.ConfirmShipped(fulfillment_id=parcel_id, left_at=left_at)))
+    return on_stocks(context, commands)
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
@@ -133,6 +135,21 @@ def is_held_for_unknown_contents(view: OrderView) -> bool:
 def pickup_reference(view: OrderView, number: int) -> str:
     """Return the substitute for the tracking number of a parcel without a label, which services require."""
     return f"{decode_id(view.order_id)}-{number}"
+
+
+def _departure_period(view: OrderView, number: int, context: Context, left_at: datetime | None) -> stocks.Period | None:
+    """Return when the parcel can have left, or None if every count so far had to include it, as staff's counts do."""
+    if left_at:
+        return stocks.Period(earliest=left_at, latest=left_at)
+    if context.records_lost_calls or HoldReason.RECOVERY in view.order.holds or unrecorded_parcels(view):
+        # A restore may have lost the first report. An operator's command has no `restore`.
+        return stocks.Period(earliest=context.restore.since if context.restore else view.placed.placed_at)
+    warehouse = view.fulfillments[number].warehouse()
+    picked = [parcel for parcel in view.fulfillments.values() if parcel.last_pick and parcel.warehouse() == warehouse]
+    requests = [parcel.pick_requested_at for parcel in picked if parcel.pick_requested_at]  # a box has none of its own
+    if requests and context.policy.setup_of(warehouse).reports_times:  # counts have relied on a time
+        return stocks.Period(earliest=min(requests), is_routine=True)
+    return None
 
 
 def _unplanned_units(parcel: fulfillments.Fulfillment, reported: Sequence[Units]) -> tuple[Units, ...]:
@@ -205,44 +222,36 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
     found = common_units(units, written_off)
     reason = f"written off, but shipped in {decode_id(parcel_id)}"
 
+    # Staff may have added the written-off units again. A count may have missed the others while they were in the box,
+    # but those that the order does not need are listed as unbilled anyway.
+    still_needed = common_units(subtract_units(units, found), _to_ship_in_other_parcels(view, number))
+    placed_at = view.placed.placed_at
+    written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=placed_at)
+    since_write_off = stocks.Period(earliest=written_off_at, may_be_adjusted=True)
+    since_order = stocks.Period(earliest=placed_at, may_be_adjusted=True)
+
     changes: Changes = ()
     undeducted: list[Units] = []
     for sku, quantity in sorted(by_sku(units).items()):
         stream = stock_stream(parcel.warehouse(), sku)
-        reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
-        changes += on_stock(context, stream, reversal, stocks.SupplyUntracked(quantity=quantity, at=context.now))
+        changes += on_stock(
+            context,
+            stream,
+            stocks.AllowForCount(quantity=by_sku(found).get(sku, 0), period=since_write_off, at=context.now),
+            stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now),
+            stocks.SupplyUntracked(quantity=quantity, at=context.now),
+        )
         deducted = min(quantity, context.stock[stream].unallocated())
         if deducted:
-            allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted)
-            changes += on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id))
+            changes += on_stock(
+                context,
+                stream,
+                stocks.AllowForCount(quantity=-by_sku(still_needed).get(sku, 0), period=since_order, at=context.now),
+                stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted),
+                stocks.ConfirmShipped(fulfillment_id=parcel_id),
+            )
         undeducted += take_sku(units, sku, quantity - deducted)
-
-    doubtful = _doubtful_deductions(view, number, units, found, context)
-    changes += request_check(view, number, "undeducted", undeducted, context)
-    changes += request_check(view, number, "deduction", subtract_units(doubtful, undeducted), context)
-    return changes
-
-
-def _doubtful_deductions(
-    view: OrderView, number: int, unplanned: Sequence[Units], found: Sequence[Units], context: Context
-) -> tuple[Units, ...]:
-    """Return the unplanned units whose stock staff may already have corrected. `found` had been written off."""
-    parcel = view.fulfillments[number]
-    written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=context.now)
-    recounted_skus = set()
-    for item in unplanned:
-        counted_at = context.stock[stock_stream(parcel.warehouse(), item.sku)].counted_at
-        if counted_at and counted_at > written_off_at:
-            recounted_skus.add(item.sku)
-
-    # Only an open check without a later count shows that nobody has corrected a write-off.
-    uncorrected = [item for item in questioned_units(view, number, "shortage") if item.sku not in recounted_skus]
-    maybe_corrected = subtract_units(found, uncorrected)
-
-    # A count may have missed the other units. Those that the order does not need are listed as unbilled anyway.
-    others = subtract_units(unplanned, found)
-    still_needed = common_units(others, _to_ship_in_other_parcels(view, number))
-    return maybe_corrected + still_needed
+    return changes + request_check(view, number, "undeducted", undeducted, context)
 
 
 def _units_in_doubt(

@@ -34,7 +34,7 @@ asks staff to report what it contained.
 The needs-attention list calls `open_checks`, `is_relevant` and `explain`, in that order.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
@@ -53,13 +53,12 @@ from orderwright.domain.process.core.check_requests import (
     questioned_units,
     total_units,
 )
-from orderwright.domain.process.core.context import Changes, on_process
+from orderwright.domain.process.core.context import Changes, Context, on_process
 from orderwright.domain.process.core.events import AttentionDismissed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.printouts import discard_steps, is_on_paper
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
-from orderwright.domain.stock import StockEvent
-from orderwright.domain.stock.counts import has_doubtful_write_off
+from orderwright.domain.stock import Corrections, StockEvent
 from orderwright.domain.streams import stock_stream
 from orderwright.domain.text import Text, join
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units
@@ -488,14 +487,13 @@ def missed_by_counts(view: OrderView, number: int, bookings: Sequence[tuple[str,
     """Return the removed units that may have been written off because they were still in the parcel's box."""
     missed = []
     for stream, units, at in _removals(view, number):
-        if has_doubtful_write_off([booking for name, _, booking in bookings if name == stream], at):
+        corrections = Corrections.of(booking for name, _, booking in bookings if name == stream)
+        if corrections.may_miss_packed_units(at):
             missed.append(units)
     return missed
 
 
-def dismiss_needless_counts(
-    view: OrderView, number: int, stock_events_since: Callable[[str, datetime], Sequence[object]], now: datetime
-) -> Changes:
+def dismiss_needless_counts(view: OrderView, number: int, context: Context) -> Changes:
     """Dismiss the `count` checks of answered removals whose SKUs nobody has written off since the removal.
 
     For example, a customer cancels one of three cups, and staff report that two left. A count can have missed the third
@@ -506,8 +504,9 @@ def dismiss_needless_counts(
     for ordinal, request in open_requests(view, number):
         if request.cause == "count" and parcel.checks[ordinal - 1].cause == "removal":
             streams = {stock_stream(parcel.warehouse(), units.sku) for units in request.units}
-            if not any(has_doubtful_write_off(stock_events_since(name, request.at), request.at) for name in streams):
-                dismissals.append(AttentionDismissed(item=check_key(number, ordinal), by="stock", note="", at=now))
+            if not any(context.stock[name].corrections.may_miss_packed_units(request.at) for name in streams):
+                key = check_key(number, ordinal)
+                dismissals.append(AttentionDismissed(item=key, by="stock", note="", at=context.now))
     return on_process(view, *dismissals) if dismissals else ()
 
 

@@ -147,6 +147,8 @@ def count(context: RequestContext) -> ViewResult:
         picked = required_number(context.request, "picked", minimum=0, maximum=MAX_QUANTITY)
         details.append(f"You counted {command.quantity}, and {picked} more were picked or packed for orders.")
         command = replace(command, quantity=command.quantity + picked, packed_included=True)
+    _, current = context.runtime.handler().stock_handler(actor="", key="", dry_run=True).context([command])
+    stock_lines.ask_about_picked_units([command], current)
     return confirm_command(
         context,
         command,
@@ -156,6 +158,7 @@ def count(context: RequestContext) -> ViewResult:
         warning=_warehouse_warning(context, command),
         details=details,
         explain=_losing_orders,
+        needs_review=lambda effect: bool(effect.stock) or stock_lines.starts_tracking([command], current),
     )
 
 

@@ -33,7 +33,12 @@ from orderwright.application.back_office.stock.stock_csv import (
     skip_totals,
 )
 from orderwright.application.pipeline.commands.result import SUMMARY_LINES, EffectChanged
-from orderwright.application.pipeline.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
+from orderwright.application.pipeline.commands.stock_command import (
+    BATCH_SIZE,
+    StockBatch,
+    StockContext,
+    StockQuantityCommand,
+)
 from orderwright.application.support.files.text_files import MemoryFile, TextLines, UnreadableTextError
 from orderwright.application.support.files.xlsx_reader import table_lines
 from orderwright.domain.errors import CommandRefused, Transient, reason_text
@@ -88,6 +93,20 @@ def has_lines(context: RequestContext) -> bool:
     return is_filled
 
 
+def ask_about_picked_units(counts: Sequence[CountStock], context: StockContext) -> None:
+    """Make the form ask whether the counts include picked units. Only allocated units can have been picked."""
+    for count in counts:
+        if count.packed_included is None and context.stock[count.stream()].allocated:
+            problem = f"orders have units of {count.sku}; say whether you counted those that are picked or packed"
+            raise CommandRefused(problem, field="packed_included")
+
+
+def starts_tracking(counts: Sequence[CountStock], context: StockContext) -> bool:
+    """Return whether a SKU is new at its warehouse or not tracked, which even a count without a difference changes."""
+    streams = [count.stream() for count in counts]
+    return not all(context.stock.version(stream) and context.stock[stream].is_tracked for stream in streams)
+
+
 @dataclass(slots=True)
 class StockLines:
     """The lines of one request. `create` makes a command from a warehouse, a SKU and a quantity."""
@@ -106,6 +125,7 @@ class StockLines:
     rows_without_sku: int = 0
     doubt: str = ""
     """The doubt about the lines as a whole."""
+    needs_review: bool = True
 
     def confirm(self, success: str) -> ViewResult:
         """Book the lines if their changes are the confirmed ones. Otherwise show the preview."""
@@ -126,7 +146,7 @@ class StockLines:
         digest = self._digest(pending)
         if confirmed and self._in(State.REPEAT) and not pending:
             return self._redirect("These lines were already booked, and were not booked again.")
-        needs_review = confirmed is not None or self._doubts(pending)
+        needs_review = (self.needs_review and confirmed is not None) or self._doubts(pending)
         if not pending or (needs_review and confirmed != digest):
             return self._page("changed" if confirmed else "preview")
         try:
@@ -207,7 +227,14 @@ class StockLines:
         for line, command in zip(lines, resolved, strict=True):
             line.on_hand = stock.stock[command.stream()].on_hand
         if self.is_count:
-            return self._review_counts(CountRun(handler, actor, key), cast("list[CountStock]", commands), lines)
+            counts = cast("list[CountStock]", commands)
+            ask_about_picked_units(counts, stock)
+            book = self._review_counts(CountRun(handler, actor, key), counts, lines)
+            has_warning = self.warnings or self.rows_without_sku or self._in(State.SKIPPED)
+            self.needs_review = bool(
+                has_warning or any(line.change for line in lines) or starts_tracking(counts, stock)
+            )
+            return book
         execute = partial(handler.execute, StockBatch(commands), actor=actor, key=key)
         effect = execute(dry_run=True).effect
         new = []

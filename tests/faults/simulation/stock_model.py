@@ -87,7 +87,7 @@ _HANDLERS: Mapping[str, Callable[[Stock, Any], None]] = {
     "StockAdjusted": _adjusted,
     "StockAllocated": _allocated,
     "AllocationReleased": _released,
-    "StockCountRequested": lambda stock, _: require(stock.short_at_service, "a count without a short pick"),
+    "StockCountRequested": lambda stock, _: require(stock.write_offs, "a count without a short pick or write-off"),
     "StockShipped": _shipped,
     "StockBackordered": _queued,
     "BackorderWithdrawn": _withdrawn,

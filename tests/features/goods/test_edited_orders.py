@@ -243,8 +243,7 @@ def test_a_count_between_a_write_off_and_the_shipment_of_its_units_puts_the_stoc
     shop.do(c.HoldOrder("o1"))
     shop.do(c.CountStock("north", "pot", 1, packed_included=True))
     shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
-    offered = [action for item in order_items(shop.view("o1")) for action in item.actions]
-    assert [action.sku for action in offered if action.name is ActionName.COUNT_STOCK] == ["pot"]
+    assert shop.stock_checks() == [("north", "pot")]
 
 
 def test_a_box_can_hold_the_rest_of_a_bundle_after_two_edits_have_split_bundles(shop):

@@ -32,8 +32,7 @@ def test_recording_a_lost_shipment_after_a_count_asks_for_another_count(open_sho
     shop.work()
     count(shop, 3)  # one more has turned up
     shop.release()
-    assert (shop.view("o1").fulfillments[1].handed_over, shop.items()) == (True, ["check-1-1"])
-    assert [(units.sku, units.quantity) for units in shop.view("o1").fulfillments[1].checks[0].units] == [("cup", 3)]
+    assert (shop.view("o1").fulfillments[1].handed_over, shop.stock_checks()) == (True, [("north", "cup")])
 
 
 def test_a_count_before_the_recovery_must_be_repeated(open_shop):
@@ -41,7 +40,7 @@ def test_a_count_before_the_recovery_must_be_repeated(open_shop):
     shop.restore(ship_after_backup(shop))
     shop.handler.execute(c.CountStock("north", "cup", 5), actor="staff")
     assert shop.recover()["o1"][0] == "recorded"
-    assert shop.items() == ["check-1-1"]
+    assert shop.stock_checks() == [("north", "cup")]
 
 
 def test_the_stock_is_right_if_staff_add_the_units_and_count_after_the_release(open_shop, restore):
@@ -51,11 +50,12 @@ def test_the_stock_is_right_if_staff_add_the_units_and_count_after_the_release(o
     shop.work()
     shop.do(c.AdjustStock("north", "cup", 2, reason="shipped after the backup"))
     shop.release()
+    assert shop.stock_checks() == []
     count(shop, 2)
     assert (shop.stock("cup").on_hand, shop.stock("cup").allocated, shop.items()) == (2, 0, [])
 
 
-@pytest.mark.parametrize(("is_counted", "expected"), [(True, ["check-1-1"]), (False, [])])
+@pytest.mark.parametrize(("is_counted", "expected"), [(True, [("north", "cup")]), (False, [])])
 def test_reporting_a_lost_shipment_after_a_count_asks_for_another_count(open_shop, restore, is_counted, expected):
     shop = open_shop(Policy(sender="person"))
     shop.submit()
@@ -69,4 +69,4 @@ def test_reporting_a_lost_shipment_after_a_count_asks_for_another_count(open_sho
     if is_counted:
         count(shop, 28)
     shop.do(report)
-    assert [key for key in shop.items() if key.startswith("check")] == expected
+    assert shop.stock_checks() == expected

@@ -25,8 +25,7 @@ from orderwright.commands import Address, CancelOrder, ChangeAddress, CountStock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.app import Dashboard
-from orderwright.events import PickRefused, ServiceMessageReceived, StockAdjusted, StockAllocated, StockShipped
-from tests.kit.event_histories import store_events
+from orderwright.events import PickRefused, ServiceMessageReceived, StockAdjusted, StockShipped
 from tests.kit.web.browser import Browser
 
 ADDRESS = {"name": "Ada Winter", "street": "Torstr. 1", "postal_code": "10119", "city": "Berlin", "country": "DE"}
@@ -297,7 +296,7 @@ def test_boxes_and_counts_give_the_same_stock_in_any_order_of_arrival(shop, arri
             boxes.append(box(name, {"a": 2, "b": 1}[name], times[name]))
             shop.report(boxes=tuple(boxes))
         else:
-            shop.count({"x": 98, "y": 93}[name], times[name], confirm=not boxes)
+            shop.count({"x": 98, "y": 93}[name], times[name])
     assert (shop.stock(), shop.items()) == ((92, 0), {})
     assert {parcel.tracking: parcel.shipped_at for parcel in shop.order.parcels} == {
         "T-a": times["a"],
@@ -305,12 +304,14 @@ def test_boxes_and_counts_give_the_same_stock_in_any_order_of_arrival(shop, arri
     }
 
 
-@pytest.mark.parametrize("boxes", [(), (box("a", 1, None),)])
-def test_a_loss_needs_confirmation_until_the_service_has_given_a_departure_time(shop, boxes):
+@pytest.mark.parametrize("orderwright_settings", [[MAIN | {"reports_times": False}]], indirect=True)
+def test_a_loss_needs_confirmation_instead_of_a_later_count_if_the_service_reports_no_times(shop, cli):
     shop.submit()
-    shop.report(boxes=boxes)
     with pytest.raises(ConfirmationRequired):
-        shop.count(97, *shop.minutes_later(10))
+        shop.count(99, *shop.minutes_later(10))
+    shop.count(99, confirm=True)
+    shop.report("shipped", boxes=(box("a", 3, None),))
+    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((96, 0), False)
 
 
 @pytest.mark.parametrize("boxes", ["listed", "omitted"])
@@ -343,50 +344,18 @@ def test_a_box_without_a_time_asks_for_a_count_after_a_later_order_shipped_witho
     assert "count-MAIN+cup" in cli("attention list --json")
 
 
-def test_a_box_without_a_time_asks_for_no_count_if_the_last_one_preceded_the_order(shop, cli):
+@pytest.mark.parametrize(("before_the_pick", "during_the_pick"), [(4, None), (5, 105), (5, 106)])
+def test_a_box_without_a_time_asks_for_no_count_if_none_found_a_loss_during_its_pick(
+    shop, cli, before_the_pick, during_the_pick
+):
     shop.pipeline.receive_stock("cup", 5, warehouse="MAIN")
-    shop.count(5)
+    shop.count(before_the_pick)
     shop.minutes_later(10)
     shop.submit()
-    first = box("a", 1, *shop.minutes_later(10))
-    shop.report("shipped", boxes=(first, box("b", 2, None)))
-    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((102, 0), False)
-
-
-@pytest.mark.parametrize("orderwright_settings", [[{"id": "MAIN", "service": "manual"}]], indirect=True)
-def test_a_parcel_of_staff_asks_for_no_count_although_a_former_service_gave_times(shop, cli):
-    shop.submit()
-    allocated = StockAllocated(fulfillment_id="old+1", order_id="old", quantity=1)
-    shipped = StockShipped(fulfillment_id="old+1", quantity=1, at=datetime.now(UTC))
-    store_events(shop.pipeline.database_url, [("stock-MAIN+cup", allocated), ("stock-MAIN+cup", shipped)])
-    shop.count(99, *shop.minutes_later(10))
-    shop.execute(ShipParcel("A", tracking="T-a"))
-    assert (shop.stock(), "count-MAIN+cup" in cli("attention list --json")) == ((96, 0), False)
-
-
-def test_a_loss_needs_confirmation_if_any_box_since_the_count_had_no_time(shop):
-    shop.submit()
-    counted_at, left_at = shop.minutes_later(10, 20)
-    shop.report(boxes=(box("a", 1, None), box("b", 1, left_at)))
-    with pytest.raises(ConfirmationRequired):
-        shop.count(99, counted_at)
-
-
-def test_a_loss_needs_confirmation_if_the_service_has_stopped_giving_times(shop):
-    shop.submit()
-    shop.report(boxes=(box("a", 1, *shop.minutes_later(10)), box("b", 1, None)))
-    with pytest.raises(ConfirmationRequired):
-        shop.count(97, *shop.minutes_later(60))
-
-
-def test_a_count_that_the_first_box_explains_needs_no_confirmation_once_the_box_is_reported(shop):
-    shop.submit()
-    left_at, counted_at = shop.minutes_later(10, 20)
-    with pytest.raises(ConfirmationRequired):
-        shop.count(98, counted_at)
-    shop.report(boxes=(box("a", 2, left_at),))
-    shop.count(98, counted_at)
-    assert shop.stock() == (98, 1)
+    if during_the_pick:
+        shop.count(during_the_pick, *shop.minutes_later(10))
+    shop.report("shipped", boxes=(box("a", 3, None),))
+    assert "count-MAIN+cup" not in cli("attention list --json")
 
 
 def test_a_count_that_takes_units_from_another_order_needs_confirmation_until_the_boxes_are_reported(shop):
@@ -406,14 +375,6 @@ def test_a_count_that_takes_units_from_another_order_needs_confirmation_until_th
     shop.count(7, counted_at)
     shop.execute(ChangeAddress("B", address=NEW_ADDRESS.address))
     assert (shop.stock(), shop.client.get_order("B").lines[0].cancelled) == ((7, 7), 0)
-
-
-def test_a_count_below_the_open_picks_is_refused_as_pending_after_a_box_with_a_time(shop):
-    shop.submit(stock=3)
-    shop.report(boxes=(box("a", 1, *shop.minutes_later(10)),))
-    with pytest.raises(CommandRefused) as refusal:
-        shop.count(1, *shop.minutes_later(10))
-    assert refusal.value.code == "operation_pending"
 
 
 def test_a_count_below_the_open_picks_applies_once_their_boxes_are_reported(shop):

@@ -143,22 +143,16 @@ def test_the_opening_stock_of_a_new_product_is_not_lowered_again(connect, tracki
     assert (shop.shipped(order), on_hand(shop, "JUG"), shop.fake.available("JUG")) == ({"JUG": 2}, 7, 7)
 
 
-def test_a_count_after_the_completion_is_not_lowered_but_questioned(connect_in_memory):
+@pytest.mark.parametrize("correction", [CountStock("north", "CUP", 18), AdjustStock("north", "CUP", -2, reason="sold")])
+def test_goods_that_a_correction_since_the_completion_may_include_are_deducted_with_a_stock_check(
+    connect_in_memory, correction
+):
     shop = open_shop(connect_in_memory)
     order = complete(shop, {"CUP": 2})
     shop.advance(60)
-    shop.pipeline.client.execute(CountStock("north", "CUP", 18))
+    shop.pipeline.client.execute(correction)
     shop.execute(ConfirmGoodsLeft, order)
-    assert (on_hand(shop), [item.kind for item in shop.items(order)]) == (18, ["stock_check"])
-
-
-def test_a_write_off_after_the_completion_asks_for_a_count(connect_in_memory):
-    shop = open_shop(connect_in_memory)
-    order = complete(shop, {"CUP": 2})
-    shop.advance(60)
-    shop.pipeline.client.execute(AdjustStock("north", "CUP", -2, reason="sold in the shop"))
-    shop.execute(ConfirmGoodsLeft, order)
-    assert [item.kind for item in shop.items(order)] == ["stock_check"]
+    assert (on_hand(shop), [item.key for item in shop.items()]) == (16, ["count-north+CUP"])
 
 
 @only_woocommerce
@@ -389,7 +383,7 @@ def test_a_conflict_of_an_earlier_release_is_confirmed_only_once_the_order_is_co
     assert (shop.shipped(order), on_hand(shop), shop.problems(order)) == ({"CUP": 3, "TEA": 1}, 17, [])
 
 
-def test_a_count_between_a_shipment_and_its_read_is_not_lowered(connect_in_memory):
+def test_a_count_between_a_shipment_and_its_read_must_be_repeated(connect_in_memory):
     shop = open_shop(connect_in_memory)
     order = ship_part_unread(shop, {"CUP": 2, "TEA": 1}, {"CUP": 2})
     shop.advance(100)
@@ -400,7 +394,8 @@ def test_a_count_between_a_shipment_and_its_read_is_not_lowered(connect_in_memor
     shop.fake.ship(order, "DHL2")
     shop.settle()
     shop.execute(ConfirmGoodsLeft, order)
-    assert (on_hand(shop), on_hand(shop, "TEA")) == (18, 19)
+    assert (on_hand(shop), on_hand(shop, "TEA")) == (16, 19)
+    assert [item.key for item in shop.items()] == ["count-north+CUP"]
 
 
 @pytest.mark.parametrize("platform", ["shopify"])

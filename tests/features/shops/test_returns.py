@@ -151,14 +151,20 @@ def test_a_restock_is_not_trusted_if_it_can_be_the_original_or_its_replacement(c
     assert [problem[:18] for problem in shop.problems()] == ["Return 2 (1 x CUP)"]
 
 
-def test_a_restock_is_not_trusted_after_a_stock_count(connect_in_memory):
+@pytest.mark.parametrize(
+    ("correction", "available", "problems"),
+    [(c.CountStock("north", "CUP", 19, confirm=True), 19, 0), (c.AdjustStock("north", "CUP", 1, reason="back"), 20, 1)],
+)
+def test_a_restock_adds_nothing_after_a_count_and_asks_for_one_after_an_adjustment(
+    connect_in_memory, correction, available, problems
+):
     shop = connect_in_memory(settings=STAFF, publish_stock=True, follow_stock=True)
     order = delivered(shop, {"CUP": 2})
     shop.fake.refund(order, {"CUP": 1})
     shop.advance(60)
-    shop.pipeline.client.execute(c.CountStock("north", "CUP", 19, confirm=True))
+    shop.pipeline.client.execute(correction)
     shop.settle()
-    assert (len(shop.problems()), shop.fake.available("CUP")) == (1, 19)
+    assert (shop.problems(order), len(shop.problems()), shop.fake.available("CUP")) == ([], problems, available)
 
 
 def test_two_refunds_complete_one_return(connect_in_memory):

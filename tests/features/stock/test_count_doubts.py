@@ -45,7 +45,7 @@ def expect(shop):
     shop.do(c.ExpectStock("north", "cup", 20, delivery="PO-7", date=shop.store.now().date() + timedelta(days=2)))
 
 
-@pytest.mark.parametrize("packed_included", [None, False, True])
+@pytest.mark.parametrize("packed_included", [None, False])
 def test_a_loss_may_be_the_picked_units_of_a_parcel_that_has_shipped_since(store, packed_included):
     at = now(store)
     store.ship()
@@ -55,24 +55,23 @@ def test_a_loss_may_be_the_picked_units_of_a_parcel_that_has_shipped_since(store
 
 
 @pytest.mark.parametrize("is_packed", [False, True])
-def test_a_loss_may_be_a_parcel_that_has_left_without_a_report(store, is_packed):
+def test_a_count_that_includes_the_picked_units_is_questioned_neither_now_nor_at_their_shipment(store, is_packed):
     if is_packed:
         store.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
-    assert "3 units on the pick list" in refusal(store, 7, packed_included=True)
+    count(store, 9, packed_included=True)
     store.ship()
-    count(store, 7, packed_included=True)
-    assert store.stock().on_hand == 7
+    assert (store.stock().on_hand, store.stock_checks(), store.items()) == (6, [], [])
 
 
-def test_a_loss_may_be_the_packed_box_of_a_held_order(store):
-    store.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
-    store.do(c.HoldOrder("o1"))
-    assert "3 units" in refusal(store, 7, packed_included=True)
+def test_the_pick_list_may_explain_a_part_of_a_larger_loss(store):
+    assert "3 units on the pick list" in refusal(store, 6)
 
 
-@pytest.mark.parametrize("packed_included", [None, True])
-def test_the_pick_list_may_explain_a_part_of_a_larger_loss(store, packed_included):
-    assert "3 units on the pick list" in refusal(store, 6, packed_included=packed_included)
+def test_a_shipment_that_a_count_has_covered_explains_no_later_gain(store):
+    store.ship()
+    count(store, 7, at=now(store))
+    count(store, 8)
+    assert store.stock().on_hand == 8
 
 
 def test_a_gain_without_a_time_may_be_the_shipments_of_the_last_day(store):

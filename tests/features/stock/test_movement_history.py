@@ -75,7 +75,9 @@ def test_a_parcel_that_left_before_a_count_is_one_entry_without_a_change(shop):
     left_at = shop.store.now() - timedelta(hours=2)
     allocated = stocks.StockAllocated(fulfillment_id="o%2F1+2", order_id="o%2F1", quantity=2)
     stock = stocks.evolve(shop.stock(), allocated)
-    events = [allocated, *stocks.ConfirmShipped(fulfillment_id="o%2F1+2", left_at=left_at).decide(stock)]
+    period = stocks.Period(earliest=left_at, latest=left_at)
+    offset = stocks.AllowForCount(quantity=-2, period=period, at=shop.store.now()).decide(stock)
+    events = [allocated, *offset, stocks.StockShipped(fulfillment_id="o%2F1+2", quantity=2, at=left_at)]
     request = AppendRequest(
         lock=stream,
         expected={stream: shop.store.stock.versions()[stream]},

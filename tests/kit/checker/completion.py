@@ -33,7 +33,7 @@ ALLOWED_AFTER_CLOSE = {
 _DELIVERY = {"Delivered", "Undelivered"}
 _LABEL_REFUND = {"LabelRefundStarted", "LabelRefunded", "LabelRefundFailed", "CallNotDone"}
 ALLOWED_AFTER_REPORT = {
-    "SentAnyway": {"StockAllocated", "StockShipped", "AssignmentExtended", *_DELIVERY},
+    "SentAnyway": {"StockCountRequested", "StockAllocated", "StockShipped", "AssignmentExtended", *_DELIVERY},
     "TrackingCorrected": _LABEL_REFUND,
     "DeliveryWithdrawn": {"OutcomeCorrected", *_DELIVERY},
     "AssignmentExtended": {

@@ -70,15 +70,17 @@ class NeededTransfers(Source):
 
 
 class TransferCounts(Source):
-    """Stock levels that staff must count because of a transfer or a warehouse service's report."""
+    """Stock levels that staff must count because of a short pick or a movement that may be booked twice."""
 
     kinds = frozenset({Kind.STOCK_CHECK})
 
     def page(self, request: PageRequest) -> Iterator[AttentionItem]:
         for row in self.context.rows.transfer_counts().page(request):
             count = Action(ActionName.COUNT_STOCK, warehouse=row.warehouse, sku=row.sku)
-            doubt = "wrong after a short pick or a box without a departure time"
-            advice = "Ask the warehouse how many units it has, including those in open picks, and record that count."
+            doubt = "wrong after a short pick, or after a movement that may have been booked twice"
+            advice = (
+                "Count the SKU or ask its warehouse service, including picked and packed units, and record that count."
+            )
             if row.delivery:
                 doubt = f"too high after transfer {row.delivery}"
                 advice = "Count the SKU there, because some units of the transfer may have been booked twice."

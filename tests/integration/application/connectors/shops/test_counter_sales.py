@@ -77,11 +77,11 @@ def test_a_count_covers_the_sales_before_it_but_not_a_later_return(connect, is_e
 @only_shopify
 def test_a_sale_that_staff_may_have_written_off_is_listed_until_they_count(connect):
     shop = open_shop(connect)
-    order = shop.fake.sell_at_counter({"CUP": 5})
+    shop.fake.sell_at_counter({"CUP": 5})
     shop.advance(60)
     shop.pipeline.client.execute(AdjustStock("MAIN", "CUP", -5, reason="sold in the store"))
     assert on_sale(shop) == 10  # neither reading can oversell
-    assert "stock count" in shop.problems(order)[0]
+    assert [item.key for item in shop.items()] == ["count-MAIN+CUP"]
     count(shop, 15)
     assert on_sale(shop) == 15
     assert shop.problems() == []

@@ -140,7 +140,7 @@ def test_completing_an_older_order_takes_its_units_out_of_the_opening_stock(conn
 def count(shop, warehouse, sku, quantity):
     """Record a count, and wait until the connector has read the listed orders again."""
     shop.advance(60)
-    shop.pipeline.client.execute(CountStock(warehouse, sku, quantity))
+    shop.pipeline.client.execute(CountStock(warehouse, sku, quantity, confirm=True))
     shop.advance(3600)
     wait(shop)
 
@@ -153,8 +153,8 @@ def test_a_count_before_the_completion_of_an_older_order_must_be_repeated(connec
     for _ in range(2):
         shop.advance(3600)
         wait(shop)
-        assert jugs(shop) == (counted, counted - 2)
-        assert "Record a stock count" in shop.problems(order)[0]
+        assert jugs(shop) == (counted - 2, counted - 2)
+        assert [item.key for item in shop.items()] == ["count-north+JUG"]
     count(shop, "north", "JUG", 8)
     assert (shop.id(order), jugs(shop), shop.problems()) == ("", (8, 8), [])
 
@@ -302,7 +302,7 @@ def test_a_failed_read_does_not_import_an_older_order_that_awaits_a_count(connec
     shop.fake.set_status(order, "pending")
     connect_later(shop)
     wait(shop)
-    count(shop, "north", "MUG", 10)
+    count(shop, "north", "MUG", 0)  # too few to deduct, so the order is listed
     shop.fake.set_status(order, "completed")
     wait(shop)
     shop.advance(3600)

@@ -82,9 +82,25 @@ def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
     drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
     shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
     undecided = count(staff, quantity="47")
-    assert "3 x cup were in packed parcels; say whether" in text(undecided)
-    assert "stays at 50 (3 more in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
-    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
+    assert "I counted them too" in text(undecided)
+    included = text(staff.confirm(undecided, quantity="49", packed_included="yes"))
+    assert ("changes from 50 to 49" in included, "This may be a mistake" in included) == (True, False)
+    excluded = staff.confirm(undecided, quantity="46", packed_included="no")
+    assert "changes from 50 to 49 (3 more in packed parcels)" in text(excluded)
+
+
+def test_the_form_of_a_count_does_not_ask_about_picked_units_if_none_are_allocated(staff):
+    assert "picked or packed" not in staff.page("/stock/count").text + count(staff, quantity="49").text
+
+
+@pytest.mark.parametrize("fields", [{"sku": "cup", "quantity": "50"}, {"lines": "cup 50"}])
+def test_a_count_that_changes_nothing_needs_no_review(staff, fields):
+    assert "Stock counted" in staff.follow(staff.review("/stock/count", "/stock/count", warehouse="north", **fields))
+
+
+def test_a_count_of_0_for_a_new_sku_needs_a_review(staff):
+    review = staff.review("/stock/count", "/stock/count", warehouse="south", sku="cup", quantity="0")
+    assert "SKU is new at this warehouse" in text(review)
 
 
 def test_a_count_names_the_units_that_staff_may_have_picked_without_scanning(shop, staff, database):

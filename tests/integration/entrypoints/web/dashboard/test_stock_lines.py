@@ -158,7 +158,7 @@ def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploa
     place_order(shop)
     file = b"sku,counted\ncup,48\npot,11\n"
     preview = review(staff, "count", file, packed_included="yes")
-    assert all(part in text(preview) for part in ("3 units on the pick list", "48 50 → 48"))
+    assert ("48 50 → 48" in text(preview), "This may be a mistake" in text(preview)) == (True, False)
     ship_order(shop)
     corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 48\npot 11")
     assert "cup The stock on hand changes from 47 to 45 (since the count: -3 shipped)" in text(corrected)
@@ -229,7 +229,7 @@ def test_a_doubt_that_arises_while_a_count_is_booked_skips_its_line(shop, staff,
 def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders_that_lose_units(shop, staff):
     place_order(shop)
     shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
-    assert "say whether the count includes them" in text(review(staff, "count", "cup 0\npot 9"))
+    assert "I counted them too" in text(review(staff, "count", "cup 0\npot 9"))
     large = text(review(staff, "count", "cup 5000\npot -1", packed_included="yes"))
     assert all(reason in large for reason in ("This may be a mistake", "unusually large", "is negative"))
     preview = review(staff, "count", "cup 0\npot 9", packed_included="yes")

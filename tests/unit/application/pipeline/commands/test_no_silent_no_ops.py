@@ -58,6 +58,7 @@ INTERNAL = {
     "SetTracking": "Only the shop connector sends it, and `test_following_stock.py` repeats it with other quantities.",
     "_RequestReturn": "It is `CreateReturn`, whose `approve` applies only to a routine request.",
     "_FinishReturn": "Only the shop connector sends it, and its data is the state of the return.",
+    "_RestockParcel": "It is `ResolveParcel` with the time at which the shop restocked the goods.",
     "_RequestRecovery": "A worker sends it after a restore or failover, and it takes no data from the operator.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
