@@ -198,7 +198,7 @@ handle_interrupt() {
 }
 
 migrate_database() {
-    as_owner migrate up --no-refill
+    as_owner migrate up --no-replay
 }
 
 # Each step can be repeated, because a resumed upgrade starts here.
@@ -214,7 +214,7 @@ switch_release() {
     echo "Migrating the database"
     # If the command fails after its commit, only the new release can run.
     migrate_database || as_owner migrate check >/dev/null 2>&1
-    echo "This script starts the services and refills the read models for you."
+    echo "This script starts the services and replays any outdated read models for you."
     ln --symbolic --force --no-dereference "$release" "$current"
     stage=switched
     as_owner migrate grants --existing
@@ -234,7 +234,7 @@ switch_release() {
     fi
     stage=started
 
-    echo "Refilling the read models"
+    echo "Replaying any outdated read models"
     as_owner migrate up
     trap - EXIT HUP INT PIPE TERM
     rm "$stopped_units"

@@ -6,14 +6,12 @@
 
 import base64
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.application.pipeline.ports.projector import RefillPending
 from orderwright.application.pipeline.queries.display_formatting import counted
 from orderwright.application.pipeline.queries.job_descriptions import describe_job
 from orderwright.domain.id_encoding import decode_id
@@ -81,9 +79,7 @@ def list_dead_letters(
             return
         records = list(matching)
         total = manager.count(criteria) if len(records) == limit else len(records)
-        unpaid = False
-        with suppress(RefillPending):
-            unpaid = "unpaid" in runtime.queries.attention.counts()
+        unpaid = "unpaid" in runtime.queries.attention.counts()
     to_row = _described_row if cli.output_format == "table" else dead_letter_row
     cli.rows([to_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
     encrypted = [record.id for record in records if record.run and PLACEHOLDER in record.reason]

@@ -217,7 +217,7 @@ def replay(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option(
             "--changed",
-            help="rebuild only the custom projections that are new, or whose `version` or source code has changed",
+            help="rebuild only the projections that are new, or whose `version` or source code has changed",
         ),
     ] = False,
     dry_run: Annotated[

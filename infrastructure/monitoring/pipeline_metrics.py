@@ -32,14 +32,14 @@ CACHE_S = 2.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PipelineState:
-    """The query results of one scrape. `orders` and `attention` are None during a refill."""
+    """The query results of one scrape."""
 
-    orders: Mapping[str, int] | None
+    orders: Mapping[str, int]
     steps: Sequence[StepQueueStats]
     paused: frozenset[Step]
     breakers: Sequence[BreakerView]
     outages: Mapping[str, Outage]
-    attention: Mapping[Kind, int] | None
+    attention: Mapping[Kind, int]
     projections: Sequence[ProjectionStatus]
     subscriptions: Sequence[SubscriptionStatus]
     incoming_webhook_lag_s: float
@@ -78,8 +78,6 @@ class PipelineCollector(Collector):
 
 
 def _orders(state: PipelineState) -> Iterator[Metric]:
-    if state.orders is None or state.attention is None:
-        return
     yield CounterMetricFamily("orderwright_orders_accepted", "Accepted orders.", sum(state.orders.values()))
     yield _gauge("orders", "Orders in each stage.", "stage", state.orders.items())
     yield _gauge("dead_letters", "Open dead letters.", "", [(state.attention.get(Kind.DEAD_LETTER, 0),)])

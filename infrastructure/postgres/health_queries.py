@@ -21,7 +21,6 @@ from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.refill import RefillGuard
 
 _SQL = dict(load("health_queries"))
 # The alerts run both queries every minute, so they share a round trip.
@@ -39,7 +38,6 @@ class HealthQueries:
 
     def __init__(self, source: ConnectionSource) -> None:
         self._source = source
-        self._refill = RefillGuard(source)
 
     def server(self) -> port.ServerInfo:
         """Return the server version, the durability settings and whatever blocks writes.
@@ -152,25 +150,21 @@ class HealthQueries:
 
     def orders_without_jobs(self, limit: int) -> list[str]:
         """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""
-        self._refill.require("order_summary")
         rows = self._rows("orders_without_jobs", {"stages": list(OPEN_STAGES), "limit": limit})
         return [order_id for (order_id,) in rows]
 
     def open_orders(self, after: str, limit: int) -> list[str]:
         """Return the IDs above `after` of the orders that may be open, including those that the projector has not read."""
-        self._refill.require("order_summary")
         rows = self._rows("open_orders", {"stages": list(OPEN_STAGES), "after": after, "limit": limit})
         return [order_id for (order_id,) in rows]
 
     def orders_with_custom_steps(self, after: str, limit: int) -> list[str]:
         """Return the IDs above `after` of the open orders that have custom steps, as far as the projector has read."""
-        self._refill.require("order_summary")
         rows = self._rows("orders_with_custom_steps", {"stages": list(OPEN_STAGES), "after": after, "limit": limit})
         return [order_id for (order_id,) in rows]
 
     def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[port.OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
-        self._refill.require("order_summary")
         rows = self._rows("open_authorizations", {"limit": limit, "newest": newest})
         return [port.OpenAuthorization(*row) for row in rows]
 

@@ -14,7 +14,6 @@ from orderwright.infrastructure.postgres.database import column_arrays, transact
 from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.refill import RefillGuard
 
 _SQL, _PROJECTIONS = load("unencrypted_events"), load("projections")
 _MODEL = "order_summary"
@@ -63,7 +62,6 @@ class UnencryptedEvents:
             )
         if not self._rows(_PROJECTIONS["reserve_rebuild"], {"name": _MODEL})[0][0]:
             raise CommandRefused(f"the projection {_MODEL} is being rebuilt; retry after the replay has finished")
-        RefillGuard(self._dsn).require(_MODEL)  # `events` would omit everything after the checkpoint
 
     def events(
         self, note_types: Sequence[str], system_actors: Sequence[str], *, after: int, limit: int

@@ -30,7 +30,6 @@ Failures:
 - An order is damaged: its `damaged_order` item replaces all its other items until it is repaired.
 - The projector lags: the list is out of date, which `lag_s` reports. An order's page and the commands apply the rules
   to the order's events, so they do not lag.
-- A migration has reset the read model: the list raises `RefillPending` until it is complete again.
 
 Reading order: `source`, `sources`, `queries`, `commands`, then `health_findings`. The sources' rows are in
 `application.pipeline.projections.attention_rows`, and their statements in `attention.sql`.

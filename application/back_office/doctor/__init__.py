@@ -12,7 +12,6 @@ from orderwright.application.back_office.doctor import database_faults, etcd, in
 from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.application.pipeline.damaged_orders import DamagedOrder
 from orderwright.application.pipeline.ports.health_queries import DatabaseFault
-from orderwright.application.pipeline.ports.projector import RefillPending
 from orderwright.application.pipeline.ports.settings_store import AccessRefused
 from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.application.support.diagnostics.logger import get_logger
@@ -24,7 +23,6 @@ log = get_logger()
 Check = Callable[[], Iterable[Finding]]
 RunCheck = Callable[[str, Check], list[Finding]]
 
-REFILL_CHECK = "refill"
 PREREQUISITE_CHECKS = ("database", database_faults.WAITING_CHECK, "migrations", "schema")
 """If one of these fails, the remaining checks are skipped."""
 SERVICE_TIMEOUT_S = 60.0
@@ -77,9 +75,6 @@ def run_check(name: str, check: Check) -> list[Finding]:
     fix = _FIXES.get(name, "run `orderwright doctor`, and see its log output for the cause")
     try:
         findings.extend(check())
-    except RefillPending:
-        why = f"the check `{name}` needs a read model that is being refilled after an upgrade"
-        findings.append(Finding.warn(REFILL_CHECK, why, fix="run `orderwright migrate up`, or wait for it to finish"))
     except (DamagedKey, DamagedOrder) as error:
         findings.append(Finding.fail(name, str(error), fix='follow "Repair a damaged order" in the runbook'))
     except OrderwrightError as error:

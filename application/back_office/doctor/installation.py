@@ -322,7 +322,7 @@ def projections(
             yield Finding.warn(name, why, fix=fix)
         elif status.lag_s > MAX_LAG_S:
             why = f"the read model is {status.lag_events} events and {status.lag_s:.0f} s behind the event log"
-            fix = "make sure that `orderwright projector` is running; after an upgrade, run `orderwright migrate up`"
+            fix = "make sure that `orderwright projector` is running"
             yield Finding.warn(name, why, fix=fix)
         else:
             partitions = f", in {status.partitions} partitions" if status.partitions > 1 else ""

@@ -5,11 +5,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from orderwright.application.pipeline.ports.leases import Grant
-from orderwright.domain.errors import CommandRefused, StoreUnavailable
-
-
-class RefillPending(StoreUnavailable):
-    """A migration has reset a read model that the query needs, and the read model is still incomplete."""
+from orderwright.domain.errors import CommandRefused
 
 
 class RebuildInProgress(CommandRefused):

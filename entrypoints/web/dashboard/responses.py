@@ -80,9 +80,8 @@ class ResponseBuilder:
         return self.request.is_secure or self.request.headers.get("Origin", "").startswith("https://")
 
     def page(self, page: Page) -> Response:
-        """Render a page. A successful page or the refill notice also consumes the pending flash message."""
-        is_error = page.status != 200 and page.template != "refill.html"
-        shows_flash = not is_error and "X-Refresh" not in self.request.headers
+        """Render a page. A successful page also consumes the pending flash message."""
+        shows_flash = page.status == 200 and "X-Refresh" not in self.request.headers
         flash = unquote(self.request.cookies.get(FLASH_COOKIE, "")) if shows_flash else ""
         data: dict[str, Any] = {
             "url": self.url,

@@ -15,7 +15,6 @@ from orderwright.domain.text import Part, Text
 from orderwright.domain.values import Money
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.refill import RefillGuard
 
 Row = TypeVar("Row", bound=NamedTuple)
 
@@ -64,14 +63,12 @@ class _PagedStatement(Generic[Row]):
 class AttentionRowQueries:
     """Implements `AttentionRows`. `supplied` are the SKUs of untracked warehouses."""
 
-    def __init__(self, database: Database, refill: RefillGuard, supplied: list[str], overdue_after_s: float) -> None:
+    def __init__(self, database: Database, supplied: list[str], overdue_after_s: float) -> None:
         self._database = database
-        self._refill = refill
         self._supplied = supplied
         self._overdue_after_s = overdue_after_s
 
     def order_items(self) -> rows.PagedRows[rows.OrderItemRow]:
-        self._refill.require("order_summary", "attention")
         return _PagedStatement(self._database, _SQL["order_items"], _ITEM_COLUMNS, _order_item, {})
 
     def damaged_orders(self) -> rows.PagedRows[rows.DamagedOrderRow]:
@@ -102,7 +99,6 @@ class AttentionRowQueries:
         return self._paged("shop_counts", rows.ShopCountRow)
 
     def late_parcels(self) -> rows.PagedRows[rows.LateParcelRow]:
-        self._refill.require("order_summary")
         return self._paged("late_parcels", rows.LateParcelRow, overdue_after_s=self._overdue_after_s)
 
     def late_parcels_of(self, order_id: str) -> list[rows.LateParcelRow]:

@@ -38,7 +38,6 @@ class Checkpoint:
     barrier: int | None
     live_version: int | None
     live_fingerprint: str | None
-    refill_to: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,7 +126,7 @@ def swap_partitions(connection: Connection, model: str) -> bool:
 def _read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
     rows = connection.execute(_SQL["checkpoints"], {"names": list(checkpoint_names)}).fetchall()
     return [
-        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier, version, fingerprint, refill_to)
-        for name, position, stopped_at, partitions, partition, barrier, version, fingerprint, refill_to in rows
+        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier, version, fingerprint)
+        for name, position, stopped_at, partitions, partition, barrier, version, fingerprint in rows
         if position is not None
     ]

@@ -27,6 +27,7 @@ from orderwright.infrastructure.postgres.projections.order_histories import ORDE
 from orderwright.infrastructure.postgres.projections.set_aside import COLUMNS, OrderProjection
 from orderwright.infrastructure.postgres.projections.write_buffer import WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.postgres.read_model_versions import VERSIONS
 
 _SQL = load("attention")
 _MAX_KEY_BYTES = 2_600  # a B-tree entry holds 2,704 bytes, including the kind and the time
@@ -40,6 +41,7 @@ class Attention(OrderProjection):
     """Recomputes the problems of each changed order that has ever had an unusual event (the `watched` table)."""
 
     name = "attention"
+    version = VERSIONS[name]
     categories = ORDER_CATEGORIES
     decoded_types = ROUTINE_BY_CONTENT
     watched = Table("attention_orders_v1", {"order_id": "text", "dismissed": "text[]"}, key=["order_id"])

@@ -269,8 +269,6 @@ class _CatchUp:
 
     def run(self, locked: list[Checkpoint], mark: int) -> Mapping[str, int]:
         """Advance the locked checkpoints, and return the new position of each."""
-        if any(checkpoint.position < checkpoint.refill_to for checkpoint in locked):
-            return {}  # `migrate up` refills the tables in one switch, so that no report sees a part of the rows
         reached = {checkpoint.name: checkpoint.position for checkpoint in locked}
         runnable = [
             checkpoint

@@ -30,7 +30,6 @@ from orderwright.infrastructure.postgres.projections.order_list import (
     statements,
 )
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.refill import RefillGuard
 
 _SQL = load("read_models")
 _PRODUCTS = load("products")
@@ -45,16 +44,14 @@ class ReadModelQueries:
         self, database: Database, supplied: Iterable[str] = (), overdue_after_s: float = PARCEL_OVERDUE_AFTER_S
     ) -> None:
         self._database = database
-        self._refill = RefillGuard(database)
         self._overdue_after_s = overdue_after_s
         self._supplied = {"supplied": list(supplied)}
-        self.attention = AttentionRowQueries(database, self._refill, self._supplied["supplied"], overdue_after_s)
+        self.attention = AttentionRowQueries(database, self._supplied["supplied"], overdue_after_s)
 
     def page(
         self, criteria: query_interface.OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
     ) -> list[query_interface.ListedOrder]:
         """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
-        self._refill.require("order_summary", "attention")
         self._omit_set_aside("order_summary")
         rows: Sequence[Any] = ()
         with self._database.connection() as connection:
@@ -97,13 +94,11 @@ class ReadModelQueries:
 
     def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]:
         """Return whether any order has this SKU, and whether any order ID starts with this text."""
-        self._refill.require("order_summary")
         [(has_sku, has_prefix)] = self._rows("match_sku_and_prefix", {"text": encoded})
         return has_sku, has_prefix
 
     def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
-        self._refill.require("order_summary")
         self._omit_set_aside("order_summary")
         with self._database.connection() as connection:
             rows = connection.execute(*period_totals(connection, start, end), prepare=False)
@@ -111,19 +106,16 @@ class ReadModelQueries:
 
     def open_amounts(self, criteria: query_interface.OrderFilter) -> list[OpenAmount]:
         """Return the awaited money of the matching orders, starting with the currency that has most orders."""
-        self._refill.require("order_summary")
         with self._database.connection() as connection:
             return read_open_amounts(connection, criteria)
 
     def count_backordered(self) -> int:
         """Return the number of orders that have backordered units."""
-        self._refill.require("order_summary")
         [(count,)] = self._database.rows(*count_backordered(), prepare=False)
         return int(count)
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""
-        self._refill.require("order_summary")
         rows = self._rows("summaries", {"orders": [order_id]})
         return OrderSummary(*rows[0]) if rows else None
 
@@ -202,7 +194,6 @@ class ReadModelQueries:
 
         `after` is the last (position, parcel number) of the previous page.
         """
-        self._refill.require("order_summary")
         self._omit_set_aside("order_summary")
         arguments = {
             "stages": list(OPEN_STAGES),
@@ -216,32 +207,27 @@ class ReadModelQueries:
 
     def returns(self, status: str | None, *, before: int | None, limit: int) -> list[tuple[str, int, int]]:
         """List (order ID, return number, position of the latest status change), newest first."""
-        self._refill.require("overview")
         self._omit_set_aside("overview")
         statuses = [str(status)] if status else list(map(str, ReturnStatus))
         return list(self._rows("returns", {"statuses": statuses, "before": before, "limit": limit}))
 
     def rates(self, minutes: int) -> list[query_interface.Rate]:
         """Return counts per minute, including the current minute and omitting minutes without activity."""
-        self._refill.require("overview")
         return [query_interface.Rate(*row) for row in self._rows("rates", {"minutes": minutes})]
 
     def decisions(self, limit: int) -> list[query_interface.Decision]:
         """Return the audit log, newest first."""
-        self._refill.require("overview")
         self._omit_set_aside("overview")
         return [query_interface.Decision(*row) for row in self._rows("decisions", {"limit": limit})]
 
     def counts(self) -> dict[str, int]:
         """Return the order count of every stage, in pipeline order."""
-        self._refill.require("order_summary")
         self._omit_set_aside("order_summary")
         rows: dict[str, int] = dict(self._rows("counts", {}))
         return {stage: rows.get(stage, 0) for stage in STAGES}
 
     def totals(self) -> list[query_interface.Total]:
         """Return order counts and amounts by status, outcome and currency. Scans all orders."""
-        self._refill.require("order_summary")
         self._omit_set_aside("order_summary")
         return [query_interface.Total(*row) for row in self._rows("totals", {})]
 

@@ -21,6 +21,7 @@ from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.projections.set_aside import COLUMNS, OrderProjection
 from orderwright.infrastructure.postgres.projections.write_buffer import WriteBuffer
 from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.postgres.read_model_versions import VERSIONS
 
 _SQL = load("read_models")
 _PRODUCTS = load("products")
@@ -34,6 +35,7 @@ class Overview(OrderProjection):
     """Maintains independent tables. A rebuild may omit the events that are not decoded, counted or audited."""
 
     name = "overview"
+    version = VERSIONS[name]
     decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced, OrderEdited}
     has_shared_rows = True  # the names, and the counts by minute
     skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])

@@ -131,7 +131,7 @@ SELECT EXISTS (
 SELECT o.shop, {columns} FROM shop_orders o WHERE o.uncounted IS NOT NULL OR o.included IS NOT NULL
 
 -- name: unshipped_orders
--- The read model can lag, so the open orders that it has not seen come from the log. During a refill, it has seen none.
+-- The read model can lag, so the open orders that it has not seen come from the log.
 SELECT s.order_id FROM order_summary_v1 s
 WHERE s.stage = ANY (%(stages)s::text[]) AND s.units > s.units_cancelled + s.units_shipped
 UNION

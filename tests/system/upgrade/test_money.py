@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from orderwright.infrastructure.postgres import migrate
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.webhook_receiver import WebhookReceiver
@@ -105,7 +106,7 @@ def test_the_upgrade_from_0_11_0_counts_only_received_money_as_paid(empty_databa
         before = records(old, simulator, shop, receiver)
         assert all(before[name] for name in ("captures", "mails", "webhooks", "movements"))
 
-        new.run("migrate up --no-refill")
+        migrate.up(empty_database)
         assert execute(empty_database, PAYMENTS) == rows  # reports in SQL never see an empty table
         new.run("migrate up")
         new.run("jobs rebuild")

@@ -182,8 +182,8 @@ def test_going_back_rebuilds_the_shops_earlier_projection_with_its_privileges(pr
     assert set(execute(database, PRIVILEGES)) == before
 
 
-def test_the_refill_of_a_later_read_model_is_left_to_its_release(program, apply_later, database):
-    apply_later("INSERT INTO checkpoints (name, refill_to) VALUES ('later_model', 5);")
+def test_a_later_read_model_is_left_to_its_release(program, apply_later, database):
+    apply_later("INSERT INTO checkpoints (name) VALUES ('later_model');")
     run(program, "migrate up")
     run(program, "replay --changed")
-    assert execute(database, "SELECT position, refill_to FROM checkpoints WHERE name = 'later_model'") == [(0, 5)]
+    assert execute(database, "SELECT position, rebuilds FROM checkpoints WHERE name = 'later_model'") == [(0, 0)]

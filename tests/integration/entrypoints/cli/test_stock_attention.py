@@ -3,7 +3,6 @@
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
-import psycopg
 import pytest
 from msgspec.structs import replace
 
@@ -18,12 +17,9 @@ from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
-from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.postgres.projections.comparison import verify
-from orderwright.infrastructure.postgres.refill import incomplete_models
 from tests.kit.orders import CUPS
-from tests.kit.paths import ROOT
 from tests.kit.shop.bundles import submission
 from tests.kit.shop.pipeline import drive
 
@@ -168,12 +164,7 @@ def test_the_upgrade_ends_a_stored_dismissal_whose_problem_has_occurred_again(op
     [item] = operator.items()
     assert (item.key, item.since > ended_at) == ("download-book", True)
     history = operator.shop.store.read_orders(["o1"])
-    with psycopg.connect(operator.database) as connection:
-        connection.execute("TRUNCATE attention_items_v1; ALTER TABLE attention_orders_v1 DROP COLUMN dismissed")
-        migration = (ROOT / "migrations/0109_attention_dismissals.sql").read_bytes()
-        connection.execute(migration.replace(b"SELECT end_older_processes();", b""))
-    assert incomplete_models(operator.database) == ["attention"]
-    Projections(operator.database, direct=operator.database).refill()
+    operator.run("replay attention")
     assert (operator.items(), operator.shop.store.read_orders(["o1"])) == ([item], history)
     assert "download-book" in operator.run("orders show o1").stdout
     operator.run("attention dismiss o1 download-book --reason download")

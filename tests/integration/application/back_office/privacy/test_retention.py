@@ -59,12 +59,12 @@ def test_inactive_customers_are_erased_with_one_wait_and_the_refused_ones_are_li
     assert (site.readable_orders(), list(site.readable_messages())) == expected
 
 
-@pytest.mark.parametrize("read_model", ["current", "lagging", "partly refilled", "reset"])
+@pytest.mark.parametrize("read_model", ["current", "lagging", "partly filled", "reset"])
 def test_the_state_of_the_read_model_does_not_change_who_is_erased(site, monkeypatch, read_model):
     monkeypatch.setattr(customer_orders, "_ORDERS_PER_QUERY", 2)
     members = [site.order(name, customer_id=name.lower()) for name in ("OLD", "BACK", "REKEYED")]
     site.deliver(*members, site.order("GUEST"))
-    if read_model == "partly refilled":
+    if read_model == "partly filled":
         site.sql(BACKDATE)
         catch_up(site.database)
     site.deliver(site.order("OLD2", customer_id="old"), site.order("GUEST2"))

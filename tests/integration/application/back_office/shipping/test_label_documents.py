@@ -194,7 +194,7 @@ def test_an_expired_label_stays_while_its_parcel_or_return_is_open(shop, labels,
 
 
 def test_labels_that_must_stay_do_not_delay_the_deletion_of_others(shop, labels, database):
-    unknown = {f"unknown{number}+1:label:1" for number in range(30)}  # as during a refill of the read models
+    unknown = {f"unknown{number}+1:label:1" for number in range(30)}  # as while the read models lag
     shop.store.label_files.add(dict.fromkeys(unknown, EncryptedLabel("owner", "image/png", b"data")))
     buy(shop)
     deliver(shop)

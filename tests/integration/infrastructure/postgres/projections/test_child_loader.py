@@ -11,7 +11,6 @@ import pytest
 
 from orderwright.application.pipeline.ports.projector import RebuildInProgress
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.entrypoints.bootstrap.projections import Projections
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, bulk_load, child_loader, status, verify
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
@@ -86,15 +85,6 @@ def test_a_replay_in_a_thread_reproduces_the_rows(database, filled_by_parent) ->
     with ThreadPoolExecutor(1) as thread:
         outcomes = thread.submit(replay, PostgresRebuild(database, page=30)).result()
     assert {(outcome.resumed_from, outcome.reason) for outcome in outcomes} == {(0, "")}
-    assert filled_by_parent == {"order_summary", "attention"}
-    assert tables(database) == before
-
-
-def test_the_refill_of_a_migration_uses_a_child(database, filled_by_parent) -> None:
-    before = tables(database)
-    execute(database, "TRUNCATE order_summary_v1, stock_levels_v1, order_rates_v1")
-    execute(database, "UPDATE checkpoints SET position = 0, refill_to = (SELECT max(position) FROM events)")
-    assert Projections(database, direct=database).refill() == []
     assert filled_by_parent == {"order_summary", "attention"}
     assert tables(database) == before
 
