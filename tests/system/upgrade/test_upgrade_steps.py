@@ -189,15 +189,15 @@ def test_nothing_is_lost_or_repeated_by_a_shop_that_follows_the_upgrade_steps(ol
         add_settings(tmp_path, repaid_by="storefront")
 
         # Migrate
-        new.run(GUIDE.span("orderwright migrate up --no-refill"))
+        new.run(GUIDE.span("orderwright migrate up --no-replay"))
         new.run(GUIDE.span("orderwright migrate grants"))
         oscar.install(new.program, new.program.source)
         oscar.start_orderwright()
         oscar.await_parcel(during_stop)
-        cancel_a_cup(oscar, during_stop)  # before the refill, and while Oscar still runs the old example and library
+        cancel_a_cup(oscar, during_stop)  # while Oscar still runs the old example and library
         await_repaid(oscar, during_stop)
         for command in ("orders list", "parcels list", "attention list"):
-            assert "being refilled" in new.run(command, code=5).err
+            new.run(command)
         oscar.kill_oscar()
         oscar.start_oscar()
         new.run("migrate up")
