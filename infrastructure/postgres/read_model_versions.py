@@ -18,7 +18,7 @@ _SQL = load("projection_versions")
 def outdated(source: ConnectionSource) -> list[str]:
     """Return the names of the built-in read models whose tables have an earlier version."""
     with borrow_or_open(source, application="orderwright status") as connection:
-        stored = dict(connection.execute(_SQL["live_versions"]).fetchall())
+        stored: dict[str, int] = dict(connection.execute(_SQL["live_versions"]).fetchall())
     return [name for name, version in VERSIONS.items() if stored.get(name, 1) < version]
 
 
