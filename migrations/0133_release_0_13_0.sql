@@ -51,6 +51,15 @@ CREATE TABLE outgoing_webhook_set_aside (
 );
 COMMENT ON COLUMN outgoing_webhook_set_aside.position IS 'the webhooks of the order are not queued from this position on';
 
+-- The version of a built-in projection replaces `refill_to`. A read model that an earlier migration has reset, and that
+-- no replay has completed since, gets version 0. No process starts until `migrate up` has replayed it.
+LOCK TABLE checkpoints; -- waits for a replay's switch
+INSERT INTO projection_versions (name, slot, version, tables, fingerprint, positions)
+SELECT model, 'live', 0, '{}', '', '{0}' FROM checkpoints GROUP BY model HAVING min(position) < max(refill_to)
+ON CONFLICT (name, slot) DO UPDATE SET version = excluded.version;
+
+ALTER TABLE checkpoints DROP COLUMN refill_to;
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
 
