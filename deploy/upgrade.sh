@@ -198,7 +198,7 @@ handle_interrupt() {
 }
 
 migrate_database() {
-    as_owner migrate up --no-replay
+    as_owner migrate up --no-refill
 }
 
 # Each step can be repeated, because a resumed upgrade starts here.

@@ -245,7 +245,7 @@ def test_a_blocked_migration_names_the_session_and_starts_the_old_release_again(
         pytest.param("KILL", "list-units*", OLD, id="before-the-stop"),
         pytest.param("KILL", "stop*orderwright.service", RELEASE, id="stopped"),
         pytest.param("INT", "stop*orderwright.service", OLD, id="stopped-ctrl-c"),
-        pytest.param("HUP", "*--no-replay", RELEASE, id="migrated-hangup"),
+        pytest.param("HUP", "*--no-refill", RELEASE, id="migrated-hangup"),
         pytest.param("KILL", "try-restart*", RELEASE, id="switched"),
         pytest.param("KILL", "*health?ready*", RELEASE, id="before-the-replay"),
     ],

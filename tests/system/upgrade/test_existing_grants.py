@@ -71,7 +71,7 @@ def test_the_migrations_grant_their_new_tables_to_writers_projectors_and_readers
     before = set(execute(empty_database, PRIVILEGES))
 
     new = Program(tmp_path, environment)
-    assert new.call("migrate", "up", "--no-replay").code == 0
+    assert new.call("migrate", "up", "--no-refill").code == 0
     migrated = set(execute(empty_database, PRIVILEGES))
     assert migrated >= before
     assert {role for role, *_ in migrated - before} == {roles["writer"], roles["projector"], roles["reader"]}
@@ -97,7 +97,7 @@ def test_the_migrations_leave_each_role_the_functions_that_it_used_through_publi
     execute(empty_database, f"GRANT ALL ON ALL TABLES IN SCHEMA public TO {roles['custom']}")
 
     new = Program(tmp_path, environment)
-    assert new.call("migrate", "up", "--no-replay").code == 0
+    assert new.call("migrate", "up", "--no-refill").code == 0
     assert functions_by_kind() == {
         "writer": ["awaited_confirmation", "notice_history"],
         "projector": ["awaited_confirmation", "is_erased", "notice_history"],

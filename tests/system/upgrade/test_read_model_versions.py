@@ -90,7 +90,7 @@ def test_the_lists_answer_while_migrate_up_replays(
             new.await_event("PickAccepted", "A-0")
     run(old, "replay")
 
-    result = new.run("migrate up --no-replay")
+    result = new.run("migrate up --no-refill")
     new.run("migrate grants --writer {} --projector {} --broker {}".format(*ROLES))
     if stored_format < 42:  # released migrations have emptied the order list, so its replay cannot wait
         assert "replayed order_summary" in result.err
@@ -131,7 +131,7 @@ def test_lists_that_0_12_0_has_not_completed_are_refused_until_their_replay_ends
         assert "the replay of order_summary" in new.run(command, code=3).err
 
     execute(new.dsn, "UPDATE orderwright_build.order_summary_v1 SET last_event = 'resumed'")
-    new.run("migrate up --no-replay")
+    new.run("migrate up --no-refill")
     assert execute(new.dsn, "SELECT order_id, last_event FROM order_summary_v1") == [("A-0", "resumed")]
     assert listed(new, "orders") == ["A-0"]
 

@@ -110,7 +110,7 @@ def test_each_job_takes_effect_once_despite_a_migration_kills_and_a_rollback(rel
         old_survivor, old_victim = Worker(stack, old), Worker(stack, old)
         submit(old, ORDERS[::3])
         await_work_by(old_survivor, old_victim)
-        new.run("migrate up --no-replay")
+        new.run("migrate up --no-refill")
         new.run("migrate grants --existing")
         assert execute(old.dsn, WAITING_JOBS)
 

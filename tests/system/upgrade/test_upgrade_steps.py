@@ -189,7 +189,7 @@ def test_nothing_is_lost_or_repeated_by_a_shop_that_follows_the_upgrade_steps(ol
         add_settings(tmp_path, repaid_by="storefront")
 
         # Migrate
-        new.run(GUIDE.span("orderwright migrate up --no-replay"))
+        new.run(GUIDE.span("orderwright migrate up --no-refill"))
         new.run(GUIDE.span("orderwright migrate grants"))
         oscar.install(new.program, new.program.source)
         oscar.start_orderwright()

@@ -69,7 +69,7 @@ def test_a_new_installation_is_not_outdated(empty_database, monkeypatch):
 def test_nothing_starts_while_the_replay_of_a_reset_read_model_fails(database, tmp_path):
     execute(database, f"{RESET}; ALTER TABLE order_summary_v1 ADD CHECK (current_setting('missing') = '')")
     program = Program(tmp_path, {"DATABASE_URL": database})
-    result = program.call("migrate", "up", "--no-replay")
+    result = program.call("migrate", "up", "--no-refill")
     assert (result.code, "order_summary is outdated" in result.err) == (1, True)
     assert program.call("migrate", "check").code == 1
     settings, _ = load({"database_url": database, "data_dir": tmp_path}, environment={})
