@@ -63,6 +63,15 @@ sys.exit(not startup or startup[0]["state"] == "fail")
     as_owner migrate status >/dev/null
 }
 
+# A unit that runs an unknown command would fail only after the migration.
+refuse_unit() {
+    unit=orderwright@$1.service
+    running=$(systemctl list-units --plain --no-legend --state=active,activating "$unit")
+    if [ -n "$running" ] || systemctl is-enabled --quiet "$unit"; then
+        fail "the new release has no command $1. Disable and stop $unit, and enable and start orderwright@$2.service."
+    fi
+}
+
 database_waits() {
     as_service doctor --json | "$release/bin/python" -I -c '
 import json, sys
@@ -283,6 +292,9 @@ flock --wait 3 9 || fail "another upgrade is running. If it was interrupted, see
 trap handle_failure EXIT
 trap 'exit 1' HUP PIPE TERM
 trap handle_interrupt INT
+
+refuse_unit watch alerts
+refuse_unit dlq-consumer keeper
 
 echo "Installing the new release"
 old=$(readlink "$current")

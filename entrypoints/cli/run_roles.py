@@ -46,7 +46,7 @@ def add_background_roles(roles: "RoleGroup | _DiscardedRoles", runtime: Runtime,
         roles.add("shop-sync", partial(shops.process, runtime))
 
     roles.add("projector", partial(processes.projector, runtime), stops_last=True)
-    roles.add("dlq-consumer", partial(processes.dead_letter_consumer, runtime), stops_last=True)
+    roles.add("keeper", partial(processes.dead_letter_consumer, runtime), stops_last=True)
     roles.add("webhook-sender", runtime.outgoing_webhooks.sender, stops_last=True)
     if settings.alert_mail and "alerts" not in omitted:
         from orderwright.entrypoints.bootstrap.doctor import alert_worker

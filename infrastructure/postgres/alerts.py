@@ -28,7 +28,7 @@ from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.verified_tls import is_local_host
 
 _SQL = load("alerts")
-_APPLICATION_NAME = "orderwright watch"
+_APPLICATION_NAME = "orderwright alerts"
 _BATCH_SIZE = 100_000
 _DEBIAN_DEFAULT = Path("/var/lib/postgresql")
 

@@ -269,7 +269,7 @@ def queues(inspect: Callable[[], health_queries.QueueHealth], kind: str) -> Iter
         yield Finding.ok("broker", f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths.get(DEAD_QUEUE):
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
-        fix = "start `orderwright dlq-consumer` to store these messages as dead letters"
+        fix = "start `orderwright keeper` to store these messages as dead letters"
         yield Finding.warn("dead messages", why, fix=fix)
 
 

@@ -13,7 +13,6 @@ import yaml
 
 from orderwright.application.pipeline.settings.shop_settings import SHOP_SECRETS
 from orderwright.application.pipeline.settings.startup_settings import Settings
-from orderwright.entrypoints.cli.app import canonical_name
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.paths import ROOT
 
@@ -127,7 +126,7 @@ def containers(document: Document) -> Iterator[Document]:
 def is_command(words: list[str]) -> bool:
     """Return whether the CLI has this command and these options."""
     here: Any = typer.main.get_command(app)
-    rest = [*map(canonical_name, words[:1]), *words[1:]]
+    rest = list(words)
     while rest and rest[0] in getattr(here, "commands", {}):
         here = here.commands[rest.pop(0)]
     options = {name for parameter in here.params for name in parameter.opts}

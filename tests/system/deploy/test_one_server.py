@@ -45,7 +45,7 @@ def test_every_optional_unit_in_the_guide_runs_an_existing_command() -> None:
     listing = re.search(r"(?s)Enable the optional units that you need:(.*?)\n\n", guide)[1]
     roles = re.findall(r"`([\w-]+)`", listing)
     run_by_name = [role for role in roles if not (UNITS / f"orderwright@{role}.service.d").exists()]
-    assert run_by_name == ["watch"]
+    assert run_by_name == ["alerts"]
     assert is_command(run_by_name)
 
 

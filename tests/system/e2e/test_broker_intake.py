@@ -100,7 +100,7 @@ def harness(amqp_url: str | None, tmp_path: Path, database: str) -> Iterator[Int
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": amqp_url or "pgmq://"})
     client = amqp_client(amqp_url) if amqp_url else sql_client(database)
     with (
-        program.running("dlq-consumer") as dlq_consumer,
+        program.running("keeper") as dlq_consumer,
         client as connected,
         psycopg.connect(database, autocommit=True) as observer,
     ):

@@ -71,7 +71,7 @@ def test_a_rejection_whose_reply_queue_is_gone_becomes_a_dead_letter(program, pr
     celery_task = [[document(order_id="TASK")], {}, {"callbacks": None}]
     producer.publish(celery_task, reply_to=str(uuid4()))
     producer.publish([document(order_id="GOOD"), document(order_id="WRONG", total=1)], reply_to="gone")
-    with program.running("intake"), program.running("dlq-consumer"):
+    with program.running("intake"), program.running("keeper"):
         assert len(dead_letter_reasons(database, "WRONG")) == len(celery_task) + 1
     assert "OrderPlaced" in program.call("orders", "timeline", "GOOD").out
 
@@ -86,7 +86,7 @@ def test_a_direct_reply_counts_only_while_its_producer_is_connected(program, pro
         leaving = connection.Producer(routing_key="ow_orders")
         leaving.channel.basic_consume(DIRECT_REPLY, no_ack=True, callback=replies.append)
         leaving.publish(document(order_id="LEFT", total=1), reply_to=DIRECT_REPLY)
-    with program.running("intake"), program.running("dlq-consumer"):
+    with program.running("intake"), program.running("keeper"):
         reasons = dead_letter_reasons(database, "LEFT")
         producer.connection.drain_events(timeout=30)
     assert [reason.split('"')[-2] for reason in reasons] == ["MALFORMED", "LEFT"]

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.process, pytest.mark.night]
 
 MAX_PEAK_BYTES = 64_000_000  # the intake needs 49 MB with PGMQ; the largest message would take 75 MB to decode
 LARGE_BODY_BYTES = 500_000
-ROLES = ("intake", "dlq-consumer", "worker")
+ROLES = ("intake", "keeper", "worker")
 DEAD_LETTERS = (
     "SELECT message_id, octet_length(body), octet_length(headers::text), body_size "
     "FROM dead_letters WHERE kind = 'message'"

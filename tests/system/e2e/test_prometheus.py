@@ -16,7 +16,7 @@ from tests.kit.waiting import await_that
 from tests.system.deploy.monitoring_files import DASHBOARD_QUERIES, RULES
 
 ORDERS = 8
-ROLES = ("worker", "worker", "relay", "projector", "intake", "dlq-consumer")
+ROLES = ("worker", "worker", "relay", "projector", "intake", "keeper")
 FIRING = 'ALERTS{alertstate="firing"}'
 SELECTOR = re.compile(r"\b(?:orderwright|process)_\w+(?:\{[^}]*\})?")
 

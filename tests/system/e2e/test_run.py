@@ -25,7 +25,7 @@ from tests.system.e2e.raw_clients import SqlClient
 pytestmark = pytest.mark.process
 
 FIRST_ROLES = {"worker", "relay", "intake", "web", "customer-page"}
-LAST_ROLES = {"projector", "dlq-consumer", "webhook-sender", "alerts"}
+LAST_ROLES = {"projector", "keeper", "webhook-sender", "alerts"}
 USER_HEADER = "X-Forwarded-User"
 LEASE_S = 3
 SLOW_CODE = {"ORDERWRIGHT_CUSTOM_STEPS": "tests.system.e2e.slow_code:hanging"}

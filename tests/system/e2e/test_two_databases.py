@@ -198,13 +198,13 @@ def test_the_upgrade_ends_the_refusal_of_a_database_that_0_8_0_once_admitted(
 
 def test_the_newcomer_touches_no_wake_ups_or_dead_letters(node, database, second, simulator, tmp_path, stack):
     staging = installation(tmp_path, second, {"ORDERWRIGHT_GATEWAY_URL": simulator.url})
-    for command, role in {"intake": "intake", "dlq-consumer": "keeper"}.items():
-        stack.enter_context(installation(tmp_path, database, login(node, role)).running(command))
+    for role in ("intake", "keeper"):
+        stack.enter_context(installation(tmp_path, database, login(node, role)).running(role))
     await_that(lambda: len(execute(database, "SELECT 1 FROM service_members WHERE admitted")) == 2, within_s=60)
     channel = stack.enter_context(amqp_connection(node.url)).channel()
     channel.queue_purge("ow_risk")
-    for command, role in {"worker": "worker", "dlq-consumer": "keeper"}.items():
-        stack.enter_context(staging.running(command, **login(node, role))).await_output(REFUSED)
+    for role in ("worker", "keeper"):
+        stack.enter_context(staging.running(role, **login(node, role))).await_output(REFUSED)
     (staging.folder / "order.jsonl").write_bytes(order_line(1))
     assert staging.call("submit", "order.jsonl", **login(node, "relay")).code == 0
     assert channel.queue_declare("ow_risk", passive=True) == ("ow_risk", 0, 0)
@@ -245,7 +245,7 @@ def test_a_database_that_replaces_a_killed_installation_needs_no_operator(node, 
 def test_a_shop_may_have_its_own_reader_of_dead_letters(node, database, tmp_path, stack):
     stack.enter_context(amqp_connection(node.url)).channel().basic_consume("ow_dead", callback=lambda _: None)
     shop = installation(tmp_path, database, login(node, "doctor"))
-    stack.enter_context(shop.running("dlq-consumer", **login(node, "keeper")))
+    stack.enter_context(shop.running("keeper", **login(node, "keeper")))
     await_member(database)
     stack.enter_context(shop.running("intake", **login(node, "intake")))
     stack.enter_context(amqp_client(node.url)).send(order_line(1))

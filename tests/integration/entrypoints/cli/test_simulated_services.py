@@ -153,7 +153,7 @@ def test_one_simulated_warehouse_is_enough_to_refuse(url):
 @pytest.mark.parametrize(
     "command",
     [
-        *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "shop-sync", "dev"),
+        *("worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", "dev"),
         *("run --port 0", "web --port 0", "dev --sync-shops", "shops sync main", "shops sync main --dry-run"),
     ],
 )

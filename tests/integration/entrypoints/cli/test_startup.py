@@ -128,9 +128,9 @@ def test_each_read_command_is_in_the_first_module_of_its_group(name):
 
 @pytest.mark.parametrize(
     ("line", "expected"),
-    [("keeper --help", "dead-letter"), ("parcels --help", "record-overdue"), ("orders refund", "payments refund")],
+    [("parcels --help", "record-overdue"), ("orders refund", "payments refund")],
 )
-def test_a_new_process_finds_keeper_whole_groups_and_hints(line, expected):
+def test_a_new_process_finds_whole_groups_and_hints(line, expected):
     command = [sys.executable, "-m", "orderwright", *line.split()]
     environment = os.environ | {"COLUMNS": "200", "TERM": "dumb"}
     result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
@@ -142,8 +142,8 @@ def test_only_the_parser_of_the_named_command_is_built(name):
     assert list(typer.main.get_command(app_for([name, "--help"])).commands) == [name]
 
 
-@pytest.mark.parametrize("arguments", [[], ["--help"], ["ordres"], ["keeper"]])
-def test_help_typos_and_keeper_get_all_commands(arguments):
+@pytest.mark.parametrize("arguments", [[], ["--help"], ["ordres"]])
+def test_help_and_typos_get_all_commands(arguments):
     assert app_for(arguments) is app
 
 
