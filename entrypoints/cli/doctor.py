@@ -30,7 +30,7 @@ def doctor(
     has run before and is stopped now, except with the embedded database. Exits with code 1 if a check fails.
     """
     from orderwright.application.back_office.doctor import examine
-    from orderwright.application.back_office.doctor.findings import check_title, guarantee_title
+    from orderwright.application.back_office.doctor.findings import guarantee_title
     from orderwright.application.back_office.doctor.job_queue import NO_PROCESSES
     from orderwright.entrypoints.bootstrap.doctor import doctor_checks
     from orderwright.entrypoints.cli.run_roles import check_startup
@@ -48,7 +48,7 @@ def doctor(
             verdict += ". No worker is running, so orders wait until you start `orderwright run`"
         print(f"{verdict}." if show_all else f"{verdict}. To see every check, add --all.")
         findings = [
-            replace(finding, check=check_title(finding.check), promise=guarantee_title(finding.promise))
+            replace(finding, promise=guarantee_title(finding.promise))
             for finding in (findings if show_all else problems)
         ]
     if findings:

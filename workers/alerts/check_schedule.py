@@ -20,7 +20,7 @@ PROBE_INTERVAL_S = HOUR_S / 2
 HOURLY_CHECKS = frozenset(
     {
         "custom steps",
-        "etcd epochs",
+        "etcd fencing tokens",
         "master key",
         "migrations",
         "projectors",

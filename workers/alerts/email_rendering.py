@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from textwrap import shorten
 
-from orderwright.application.back_office.doctor.findings import Finding, check_title
+from orderwright.application.back_office.doctor.findings import Finding
 from orderwright.application.pipeline.ports.alerts import AlertChannel, DailyStats
 from orderwright.application.pipeline.queries.display_formatting import counted, format_money
 from orderwright.application.support.diagnostics.log_fields import printable
@@ -55,8 +55,7 @@ def _subject(email: AlertEmail, switched_off: Sequence[Finding]) -> str:
     checks = [*email.new, *email.ongoing]
     if email.period:
         checks += [finding.check for finding in switched_off]
-    titles = "; ".join(map(check_title, checks))
-    names = shorten(titles, MAX_SUBJECT_NAMES_LENGTH, placeholder=" ...")
+    names = shorten("; ".join(checks), MAX_SUBJECT_NAMES_LENGTH, placeholder=" ...")
     if email.period:
         return f"Orderwright, {email.period[1]:%Y-%m-%d}: {names or 'no alerts'}"
     return f"Orderwright alert: {names}"
@@ -66,7 +65,7 @@ def _alert_lines(title: str, names: Sequence[str], alerts: Mapping[str, TrackedA
     lines = [title] if title and names else []
     for name in names:
         alert = alerts[name]
-        lines += [f"* {check_title(name)}: {alert.trouble.why}"]
+        lines += [f"* {name}: {alert.trouble.why}"]
         lines += [f"  since {format_time(alert.since)}"] if alert.since < now else []
         lines += [f"  what to do: {alert.trouble.fix}"] if alert.trouble.fix else []
     return lines
@@ -75,14 +74,12 @@ def _alert_lines(title: str, names: Sequence[str], alerts: Mapping[str, TrackedA
 def _switched_off_lines(findings: Sequence[Finding]) -> list[str]:
     lines = ["Switched off:"] if findings else []
     for finding in findings:
-        lines += [f"* {check_title(finding.check)}: {printable(finding.why)}", f"  what to do: {finding.fix}"]
+        lines += [f"* {finding.check}: {printable(finding.why)}", f"  what to do: {finding.fix}"]
     return lines
 
 
 def _resolved_lines(names: Sequence[str], alerts: Mapping[str, TrackedAlert]) -> list[str]:
-    lines = [
-        f"* {check_title(name)}, since {format_time(cleared_at)}" for name in names if (cleared_at := alerts[name].gone)
-    ]
+    lines = [f"* {name}, since {format_time(cleared_at)}" for name in names if (cleared_at := alerts[name].gone)]
     return ["Resolved:", *lines] if lines else []
 
 

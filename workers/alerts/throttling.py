@@ -99,7 +99,7 @@ def possible_causes(name: str) -> list[str]:
     """For an alert about failing calls, return the checks that probe the called service."""
     if name.startswith("breaker "):
         return [f"{name.removeprefix('breaker ')} service", "gateway"]
-    return ["payment service"] if name == "provider events" else []
+    return ["payment service"] if name == "payment provider events" else []
 
 
 def record_scan(state: AlertState, active: Mapping[str, Alert], now: datetime, *, complete: bool = True) -> AlertState:

@@ -14,7 +14,6 @@ MAX_PROBLEMS_LISTED = 5
 class HealthCheck(NamedTuple):
     """The `doctor` check for one kind of problem.
 
-    `check_id` appears in JSON output and stored alerts, so it must not change. Users see `check_title(check_id)`.
     If problems exist, the check reports them with `severity`. Otherwise it reports `ok_message`, if that is set.
     """
 
@@ -24,15 +23,15 @@ class HealthCheck(NamedTuple):
 
 
 CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
-    Kind.BREAKER: HealthCheck("breakers", ok_message="all circuit breakers are closed"),
+    Kind.BREAKER: HealthCheck("circuit breakers", ok_message="all circuit breakers are closed"),
     Kind.DEAD_LETTER: HealthCheck("dead letters", ok_message="0"),
-    Kind.DISCARDED: HealthCheck("discarded letters"),
-    Kind.UNPAID: HealthCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
-    Kind.SHIPPED_AFTER_CANCEL: HealthCheck("sent anyway", "fail"),
+    Kind.DISCARDED: HealthCheck("discarded dead letters"),
+    Kind.UNPAID: HealthCheck("shipped, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
+    Kind.SHIPPED_AFTER_CANCEL: HealthCheck("shipped after cancellation", "fail"),
     Kind.PARCEL_CHECK: HealthCheck("parcel checks"),
     Kind.STOCK_CHECK: HealthCheck("stock checks"),
     Kind.MONEY_OWED: HealthCheck("money owed"),
-    Kind.SHORTFALL: HealthCheck("shortfalls"),
+    Kind.SHORTFALL: HealthCheck("payment shortfalls"),
     Kind.DISPUTE: HealthCheck("disputes"),
     Kind.PAYMENT_CHECK: HealthCheck("payment checks"),
     Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
@@ -53,7 +52,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.TRANSFER_NEEDED: HealthCheck("needed transfers"),
     Kind.OVERDUE_DELIVERY: HealthCheck("overdue deliveries"),
     Kind.LATE_PARCEL: HealthCheck("late parcels"),
-    Kind.OVERDUE_PARCEL: HealthCheck("parcels under way", ok_message="no parcel is overdue in transit"),
+    Kind.OVERDUE_PARCEL: HealthCheck("parcels in transit", ok_message="no parcel is overdue in transit"),
 }
 
 

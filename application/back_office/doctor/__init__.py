@@ -118,7 +118,7 @@ def _database_checks(checks: Checks) -> dict[str, Check]:
         "migrations": checks.migrations,
         "schema": checks.schema,
         "broker": checks.broker,
-        "etcd epochs": checks.etcd_epochs,
+        "etcd fencing tokens": checks.etcd_epochs,
         "settings": checks.settings,
         **checks.data,
         **(checks.full_scans if checks.verify_all else {}),

@@ -11,7 +11,7 @@ from orderwright.application.pipeline.ports.health_queries import ClusterStatus,
 
 CHECK = "etcd"
 DEPENDENT_CHECKS = frozenset(
-    {"etcd epochs", "settings", "outgoing webhooks", "projections", "projectors", "shops", "subscriptions"}
+    {"etcd fencing tokens", "settings", "outgoing webhooks", "projections", "projectors", "shops", "subscriptions"}
 )
 """The checks that read etcd, or that would advise starting a role that is only waiting for its lease."""
 DOCS = "docs/operations/cluster.md"
@@ -119,7 +119,7 @@ def check_epochs(status: EpochStatus | None) -> Iterator[Finding]:
             "etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
             f"highest epoch recorded in PostgreSQL ({status.fenced})"
         )
-        yield Finding.ok("etcd epochs", why)
+        yield Finding.ok("etcd fencing tokens", why)
         return
     detail = f"the cluster is at epoch {status.reached}"
     if status.reached is None:
@@ -129,4 +129,4 @@ def check_epochs(status: EpochStatus | None) -> Iterator[Finding]:
         "leases recover automatically; to recover the settings stored in etcd, run `orderwright settings "
         "restore --reason ...`"
     )
-    yield Finding.warn("etcd epochs", why, fix=fix)
+    yield Finding.warn("etcd fencing tokens", why, fix=fix)

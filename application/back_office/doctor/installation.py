@@ -270,7 +270,7 @@ def queues(inspect: Callable[[], health_queries.QueueHealth], kind: str) -> Iter
     if depths.get(DEAD_QUEUE):
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
         fix = "start `orderwright keeper` to store these messages as dead letters"
-        yield Finding.warn("dead messages", why, fix=fix)
+        yield Finding.warn("unreadable messages", why, fix=fix)
 
 
 def _connection_security(status: health_queries.BrokerStatus) -> Iterator[Finding]:

@@ -21,7 +21,7 @@ from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.stock import Ledger, Stock
 from orderwright.domain.streams import require_order_id, split_fulfillment_id
 
-SAMPLE_CHECK = "order rows"
+SAMPLE_CHECK = "order read model"
 SAMPLE_EVENTS = 500
 SAMPLE_ORDERS = 20
 SNAPSHOT_PAGE_SIZE = 1000

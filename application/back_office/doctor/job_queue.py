@@ -33,7 +33,9 @@ def stopped(diagnosis: JobDiagnosis) -> Iterator[Finding]:
     """Warn if the installation has run before and is not running. A failure would block scripts that check, then start."""
     if diagnosis.is_stopped():
         why = "Orderwright has run on this database before, but no process is running now"
-        yield Finding.warn("stopped", why, fix="start `orderwright run` or its service, and read its log if it exits")
+        yield Finding.warn(
+            "running processes", why, fix="start `orderwright run` or its service, and read its log if it exits"
+        )
 
 
 def allocation(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:
@@ -43,9 +45,9 @@ def allocation(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -
     """
     if stalled := find_stall(diagnosis, live):
         fix = f"run `{stalled.fix}`" if stalled.is_command else stalled.fix
-        yield Finding.warn("planning", stalled.why, fix=fix)
+        yield Finding.warn("stock allocation", stalled.why, fix=fix)
     else:
-        yield Finding.ok("planning", "stock allocation is not stalled")
+        yield Finding.ok("stock allocation", "stock allocation is not stalled")
 
 
 def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Stall | None:
@@ -91,7 +93,7 @@ def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]
             fix = f"let that transaction finish, or roll it back with `SELECT pg_terminate_backend({pid});`"
         elif diagnosis.has_worker():
             fix = "a worker is running: find the waiting step with `orderwright jobs list`, and add a worker for it"
-        yield Finding.warn("oldest run", why, fix=fix)
+        yield Finding.warn("oldest job", why, fix=fix)
     if jobs.unfunded:
         why = f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}"
         fix = "add funds to the wallet; the workers then buy the labels within minutes"
@@ -105,4 +107,4 @@ def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]
         yield Finding.warn("former carrier", why, fix=fix)
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
-        yield Finding.warn("orphans", why, fix="start `orderwright relay`, which returns these jobs to the queue")
+        yield Finding.warn("orphaned jobs", why, fix="start `orderwright relay`, which returns these jobs to the queue")

@@ -43,21 +43,23 @@ def incoming_webhooks(stats: WebhookCounts) -> Iterator[Finding]:
     """Check the inbox. Yields nothing if it holds no webhooks."""
     if stats.polling_fails_since:
         why = f"polling the payment provider's events has failed since {stats.polling_fails_since:%Y-%m-%d %H:%M} UTC"
-        yield Finding.warn("provider events", why, fix="check the worker's log and the payment provider's API key")
+        yield Finding.warn(
+            "payment provider events", why, fix="check the worker's log and the payment provider's API key"
+        )
     if stats.newest is None:
         return
     if stats.oldest_wait > MAX_INBOX_WAIT:
         why = f"unprocessed webhooks: {stats.waiting}; the oldest has waited {stats.oldest_wait.total_seconds():.0f} s"
         why += f": {stats.error}" if stats.error else ""
         fix = "make sure that `orderwright web --serve webhooks` is running, and check its log"
-        yield Finding.warn("hints", why, fix=fix)
+        yield Finding.warn("incoming webhooks", why, fix=fix)
     elif stats.abandoned:
         why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
         fix = "review the failed webhooks in the dashboard or logs of the service that sent them"
-        yield Finding.warn("hints", why, fix=fix)
+        yield Finding.warn("incoming webhooks", why, fix=fix)
     else:
         why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
-        yield Finding.ok("hints", why)
+        yield Finding.ok("incoming webhooks", why)
 
 
 def outgoing_webhooks(endpoints: Sequence[EndpointStatus]) -> Iterator[Finding]:

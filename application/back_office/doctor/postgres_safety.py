@@ -44,10 +44,10 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
 
 def _append_only(*, guarded: bool) -> Finding:
     if guarded:
-        return Finding.ok("append-only", "the events table rejects UPDATE, DELETE and TRUNCATE", promise="P41")
+        return Finding.ok("append-only events", "the events table rejects UPDATE, DELETE and TRUNCATE", promise="P41")
     why = "the trigger that makes events append-only is missing or disabled"
     fix = "enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`"
-    return Finding.fail("append-only", why, fix=fix, promise="P41")
+    return Finding.fail("append-only events", why, fix=fix, promise="P41")
 
 
 def _privileges(unrestricted: Sequence[str]) -> Finding:

@@ -133,12 +133,12 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
             f"find the payment with `orderwright orders show {shell_quote_id(owed[0])} --json`, then "
             "void the authorization at the gateway"
         )
-        return Finding.fail("held money", why, fix=fix, promise="P12")
+        return Finding.fail("open authorizations", why, fix=fix, promise="P12")
     if held:
         why = (
             f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; the "
             f"authorization expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
         fix = "ask the payment provider to release the authorized amount"
-        return Finding.warn("held money", why, fix=fix, promise="P12")
-    return Finding.ok("held money", "no closed order has an open payment authorization", promise="P12")
+        return Finding.warn("open authorizations", why, fix=fix, promise="P12")
+    return Finding.ok("open authorizations", "no closed order has an open payment authorization", promise="P12")

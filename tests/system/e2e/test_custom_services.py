@@ -90,7 +90,7 @@ def test_example_warehouse_ships_a_scanned_parcel(program: Program, simulator: S
         request_json(f"{url}/scans/{reference}", b"")
         await_that(lambda: order(program)["outcome"] == "delivered")
         doctor = {entry["check"]: entry for entry in program.call("doctor", "--json", **token_env).json()}
-        assert "1 webhook(s) received in the last day" in doctor["hints"]["why"]
+        assert "1 webhook(s) received in the last day" in doctor["incoming webhooks"]["why"]
     assert simulator.summary()["captured"] == {"EUR": 1500}
 
 

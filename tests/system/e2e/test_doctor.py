@@ -64,7 +64,7 @@ def test_version_gap_in_a_stream_is_reported(with_orders: Program, database: str
 def test_disabled_append_only_trigger_is_reported(with_orders: Program, database: str) -> None:
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("ALTER TABLE events DISABLE TRIGGER events_are_for_ever")
-    assert problems(with_orders)["append-only"][0] == "P41"
+    assert problems(with_orders)["append-only events"][0] == "P41"
 
 
 def test_orphaned_stock_allocation_is_reported(with_orders: Program, database: str) -> None:
@@ -86,7 +86,7 @@ def make_jobs_overdue(database: str) -> None:
 def test_overdue_jobs_get_advice_that_fits_the_cause(with_orders: Program, database: str, simulator) -> None:
     def advice() -> str:
         return next(
-            each["fix"] for each in with_orders.call("doctor", "--json").json() if each["check"] == "oldest run"
+            each["fix"] for each in with_orders.call("doctor", "--json").json() if each["check"] == "oldest job"
         )
 
     make_jobs_overdue(database)
@@ -100,10 +100,10 @@ def test_overdue_jobs_get_advice_that_fits_the_cause(with_orders: Program, datab
 
 def test_jobs_behind_an_open_breaker_are_not_reported_as_overdue(with_orders: Program, database: str) -> None:
     make_jobs_overdue(database)
-    assert "oldest run" in problems(with_orders)
+    assert "oldest job" in problems(with_orders)
     with_orders.call("breakers", "open", "risk", "--reason", "fraud alarm")
     report = {finding["check"]: finding for finding in with_orders.call("doctor", "--json").json()}
-    assert "oldest run" not in report
+    assert "oldest job" not in report
     assert report["breaker risk"]["state"] == "warn"
     assert (
         report["breaker risk"]["fix"]
@@ -115,7 +115,7 @@ def test_jobs_behind_an_open_breaker_are_not_reported_as_overdue(with_orders: Pr
 
 
 def test_tripped_breaker_suggests_checking_its_service(with_orders: Program, database: str) -> None:
-    assert "breakers" not in problems(with_orders)
+    assert "circuit breakers" not in problems(with_orders)
     with_orders.call("breakers", "open", "mail", "--reason", "9 of 10 calls failed")
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("UPDATE breakers SET forced = false, probe_at = now() + interval '1 h'")

@@ -39,10 +39,19 @@ def test_manual_picking_charges_only_for_shipped_units(program: Program, simulat
         await_that(lambda: pick_list(program) == {})
         assert "not charged" in program.call("parcels", "shipped", "A-1", "--parcel", "3", "--yes").err
         await_that(lambda: order(program)["outcome"] == "partially_delivered")
-        await_that(lambda: "sent anyway" in {entry["check"] for entry in program.call("doctor", "--json").json()})
+        await_that(
+            lambda: (
+                "shipped after cancellation" in {entry["check"] for entry in program.call("doctor", "--json").json()}
+            )
+        )
         assert program.call("orders", "parcel", "A-1", "3", "returned").code == 0
         assert program.call("returns", "create", "A-1", "--all", "--unbilled").code == 0
-        await_that(lambda: "sent anyway" not in {entry["check"] for entry in program.call("doctor", "--json").json()})
+        await_that(
+            lambda: (
+                "shipped after cancellation"
+                not in {entry["check"] for entry in program.call("doctor", "--json").json()}
+            )
+        )
     assert simulator.summary()["captured"] == {"EUR": 1166}
     assert program.call("reconcile", "--gateway-url", simulator.url).code == 0
 

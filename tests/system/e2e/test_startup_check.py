@@ -100,5 +100,5 @@ def test_doctor_before_the_first_start_passes_and_creates_nothing(program, datab
     assert "fsync=" not in result.err  # the log line of a starting worker
     assert "`orderwright run`" in report["broker"]["fix"]
     assert report["startup"]["state"] == "ok", report["startup"]
-    assert "stopped" not in report
+    assert "running processes" not in report
     assert not (program.folder / "heartbeats").exists()

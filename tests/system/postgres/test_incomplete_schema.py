@@ -51,7 +51,7 @@ def test_doctor_continues_after_a_missing_index(program: Program, database: str)
     execute(database, "DROP INDEX step_runs_wake")
     found = findings(program)
     assert "CREATE INDEX CONCURRENTLY step_runs_wake ON step_runs" in found["schema repairs"]["fix"]
-    assert found["append-only"]["state"] == "ok"
+    assert found["append-only events"]["state"] == "ok"
 
 
 def test_a_replay_recreates_the_missing_table_of_a_custom_projection(tmp_path: Path, database: str) -> None:

@@ -81,7 +81,7 @@ def test_settings_are_stored_in_etcd_and_restored_from_the_local_cache(
 
     await_that(lambda: doctor()["etcd"]["why"].startswith("3 of 3 members reachable"), within_s=60.0)
     findings = doctor()
-    assert (findings["etcd epochs"]["state"], findings["lost settings"]["state"]) == ("ok", "fail")
+    assert (findings["etcd fencing tokens"]["state"], findings["lost settings"]["state"]) == ("ok", "fail")
     assert findings["lost settings"]["fix"] == "restore the settings with `orderwright settings restore --reason ...`"
     restored = run("settings", "restore", "--reason", "wiped")
     assert restored["values"] == {"batch": 17}

@@ -229,7 +229,7 @@ def test_later_symptoms_of_a_reported_outage_send_no_further_email(database: str
     sent = []
     with mail_runtime(database) as (runtime, smtp):
         worker = worker_that_finds(problems, runtime, clock)
-        for name in ("payment service", "provider events", "breaker payment", "breaker carrier"):
+        for name in ("payment service", "payment provider events", "breaker payment", "breaker carrier"):
             problems.add(name)
             scan_after(worker, clock, minutes=20)
             scan_after(worker, clock, minutes=4)

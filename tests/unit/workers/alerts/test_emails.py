@@ -36,12 +36,6 @@ Resolved:
     )
 
 
-def test_alert_email_uses_the_display_name_of_a_check() -> None:
-    email = AlertEmail(new=["orphans"], ongoing=[], resolved=[])
-    subject, body = render_email(email, AlertState(known={"orphans": DEAD_LETTERS}), None, SEVEN)
-    assert (subject, body.splitlines()[0]) == ("Orderwright alert: orphaned jobs", "* orphaned jobs: 3")
-
-
 def test_daily_summary_lists_orders_and_payments() -> None:
     day = DailyStats(
         accepted=5,
@@ -83,7 +77,9 @@ def test_configuration_warnings_raise_no_alert() -> None:
     assert not all_checks_ran([Finding(check="database", state="fail", why="down")])
 
 
-@pytest.mark.parametrize("check", ["outgoing webhooks", "hints", "provider events", "a check of a later release"])
+@pytest.mark.parametrize(
+    "check", ["outgoing webhooks", "incoming webhooks", "payment provider events", "a check of a later release"]
+)
 def test_a_warning_raises_an_alert_by_default(check: str) -> None:
     assert list(select_alerts([Finding.warn(check, "late", fix="")])) == [check]
 

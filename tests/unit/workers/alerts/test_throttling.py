@@ -55,7 +55,7 @@ def test_persistent_alert_is_reported_once() -> None:
 
 def test_brief_alert_is_not_reported() -> None:
     simulation = AlertSimulation()
-    assert not simulation.advance("orphans", minutes=2)
+    assert not simulation.advance("orphaned jobs", minutes=2)
     assert not simulation.advance(minutes=600)
     assert not simulation.state.known
 
@@ -131,8 +131,8 @@ def test_missed_daily_summary_is_sent_late() -> None:
 def test_alerts_survive_a_mail_server_outage() -> None:
     simulation = AlertSimulation()
     simulation.advance("dead letters", minutes=60, mail_available=False)
-    [email] = simulation.advance("dead letters", "sent, not paid")
-    assert email.new == ["dead letters", "sent, not paid"]
+    [email] = simulation.advance("dead letters", "shipped, not paid")
+    assert email.new == ["dead letters", "shipped, not paid"]
 
 
 def test_incomplete_scan_resolves_no_alerts() -> None:

@@ -83,7 +83,7 @@ def test_a_parcel_without_a_delivery_scan_is_on_every_list_until_it_has_an_outco
     staff.run("payments refund A/1 --amount 1.00")  # a change of the order does not postpone the item
     staff.wait(days=2)
     [item] = staff.items()
-    assert (item.order_id, staff.alerts()) == ("A/1", {"parcels under way"})
+    assert (item.order_id, staff.alerts()) == ("A/1", {"parcels in transit"})
     [stuck] = json.loads(staff.run("orders list --stuck --json").stdout)
     assert stuck["stuck"] == ["parcel 1 overdue"]
     assert "orders parcel A/1 1 delivered" in staff.run("orders show A/1").stdout
@@ -105,7 +105,7 @@ def test_an_alert_names_a_newly_overdue_parcel_before_old_ones(staff):
     staff.wait(days=106)
     staff.submit("new")
     staff.wait(days=15)
-    alert = select_alerts(run_checks(staff.runtime.queries.attention))["parcels under way"]
+    alert = select_alerts(run_checks(staff.runtime.queries.attention))["parcels in transit"]
     assert "`orderwright parcels record-overdue`. For new: Ask the carrier" in alert.fix
     assert alert.why.startswith("new: Parcel 1")
     assert alert.why.endswith("2 more in orderwright attention list --kind overdue_parcel")
@@ -203,7 +203,7 @@ def test_an_untracked_cash_parcel_is_listed_as_overdue_while_its_job_stays_healt
     staff.ship_untracked("cash", **CASH)
     staff.run_timers(days=15)
     staff.run_timers(days=100)
-    assert (staff.listed(), staff.alerts()) == ({"cash": "overdue_parcel"}, {"parcels under way"})
+    assert (staff.listed(), staff.alerts()) == ({"cash": "overdue_parcel"}, {"parcels in transit"})
     assert execute(staff.database, "SELECT awaited FROM order_summary_v1 WHERE order_id = 'cash'") == [(1499,)]
     jobs = execute(staff.database, "SELECT step, state, attempts, coalesce(last_error, '') FROM step_runs")
     assert jobs == [("deliver", "ready", 0, "")]

@@ -31,15 +31,15 @@ def replay(runtime: Runtime) -> None:
 
 
 def test_projection_lag_is_not_a_failure(runtime: Runtime) -> None:
-    assert health_checks(runtime).data["order rows"]()[0].state == "ok"
+    assert health_checks(runtime).data["order read model"]()[0].state == "ok"
 
 
 @pytest.mark.parametrize("corruption", ["DELETE FROM order_summary_v1", "UPDATE order_summary_v1 SET total = 1"])
 def test_corrupted_rows_are_detected(runtime: Runtime, database: str, corruption: str) -> None:
     replay(runtime)
-    assert health_checks(runtime).data["order rows"]()[0].state == "ok"
+    assert health_checks(runtime).data["order read model"]()[0].state == "ok"
     with psycopg.connect(database) as connection:
         connection.execute(corruption)
-    finding = health_checks(runtime).data["order rows"]()[0]
+    finding = health_checks(runtime).data["order read model"]()[0]
     assert (finding.state, "`orderwright replay " in finding.fix) == ("fail", True)
     assert "does not match the events for #1001" in finding.why

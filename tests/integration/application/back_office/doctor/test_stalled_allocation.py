@@ -34,11 +34,11 @@ def waiting(runtime: Runtime, database: str) -> Runtime:
 
 
 def test_no_stall_without_waiting_orders(runtime: Runtime) -> None:
-    assert [finding.state for finding in health_checks(runtime).data["planning"]()] == ["ok"]
+    assert [finding.state for finding in health_checks(runtime).data["stock allocation"]()] == ["ok"]
 
 
 def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
-    [finding] = health_checks(waiting).data["planning"]()
+    [finding] = health_checks(waiting).data["stock allocation"]()
     assert finding.state == "warn"
     assert "2 orders" in finding.why
     assert finding.fix == "run `orderwright worker`"

@@ -46,7 +46,7 @@ def test_discarded_dead_letter_is_a_warning_with_a_remedy(
         catch_up(database)
     assert problems(runtime) == []
     manager.discard([find_one(manager).id], ADA)
-    assert problems(runtime) == [("warn", "discarded letters", "")]
+    assert problems(runtime) == [("warn", "discarded dead letters", "")]
     [stuck] = audit(shop.store, shop.policy, runtime.storage.diagnosis().missing)
     assert stuck.why == (
         "the dead letter of o1/risk/0/1 was discarded: "
@@ -88,13 +88,13 @@ def test_open_authorization_of_a_closed_order_is_reported_until_it_expires(
     catch_up(database)
     assert problems(runtime) == []
     execute(database, "UPDATE order_summary_v1 SET captured = captured - 1")
-    assert problems(runtime) == [("fail", "held money", "P12")]
+    assert problems(runtime) == [("fail", "open authorizations", "P12")]
     execute(
         database,
         "INSERT INTO events (stream, version, type, schema, data, meta) "
         "VALUES ('payment-o1', 99, 'VoidFailed', 1, '{}', '{}')",
     )
-    assert problems(runtime) == [("warn", "held money", "P12")]
+    assert problems(runtime) == [("warn", "open authorizations", "P12")]
     execute(
         database,
         "SET session_replication_role = replica; "
