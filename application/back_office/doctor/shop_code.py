@@ -7,7 +7,6 @@ settings, which show whether it needs a restart.
 
 import hashlib
 import inspect
-import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
@@ -88,15 +87,6 @@ def examine(workers: Workers, recorded: Collection[str]) -> Iterator[Finding]:
         yield Finding.ok(CHECK, f"no running worker lacks a rule or step of the shop: {', '.join(code)}")
 
 
-def examine_before_upgrade(workers: Workers) -> Iterator[Finding]:
-    """Find the workers that will lack a name once the others have recorded theirs."""
-    if incomplete := _workers_by_lacking_name(workers, workers_by_name(workers)):
-        why = (
-            f"after the upgrade, workers take no order past a rule or step that they lack: {_list_lacking(incomplete)}"
-        )
-        yield Finding.warn(CHECK, why, fix="give every worker the same settings and modules")
-
-
 def blocked_steps(workers: Workers, recorded: Collection[str]) -> dict[Step, list[str]]:
     """Return the steps that every running worker withholds, each with the names that the most complete one lacks."""
     blocked = {}
@@ -118,10 +108,8 @@ def workers_by_name(workers: Workers) -> dict[str, list[str]]:
 
 
 def _code(described: Mapping[str, str]) -> dict[str, str]:
-    """Return the rules and steps of a stored description. Up to release 0.11.0, one entry listed all steps."""
-    code = {key: value for key, value in described.items() if key != _STEPS and not key.startswith(_SETTING)}
-    listed = re.findall(r"(\S+) \((checksum \w+)\)", code.pop("custom_steps", ""))
-    return code | {f"step:{name}": checksum for name, checksum in listed}
+    """Return the rules and steps of a stored description."""
+    return {key: value for key, value in described.items() if key != _STEPS and not key.startswith(_SETTING)}
 
 
 def _steps(described: Mapping[str, str]) -> Sequence[str]:

@@ -6,7 +6,6 @@ from orderwright.entrypoints.cli.exit_codes import REFUSED
 from tests.kit.docs.page import Page
 from tests.kit.program import Program, order_file
 from tests.kit.waiting import await_that
-from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
 
 CODE = """\
 import datetime, orderwright
@@ -69,20 +68,3 @@ def test_a_worker_without_the_settings_file_does_not_start_until_the_move_is_con
         assert program.call(*confirmation.split()[1:]).code == 0
         with elsewhere.running("worker", ORDERWRIGHT_WAREHOUSE_SERVICE="manual") as third:
             third.await_output("registered")
-
-
-def test_doctor_finds_such_a_worker_before_the_upgrade(empty_database, simulator, tmp_path):
-    environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
-    shop = checkout_release(PREVIOUS_RELEASE, tmp_path / "shop", environment)
-    elsewhere = checkout_release(PREVIOUS_RELEASE, tmp_path / "elsewhere", environment)
-    (shop.folder / "shop.py").write_text(CODE)
-    (shop.folder / "orderwright.toml").write_text(SETTINGS)
-    assert shop.call("migrate", "up").code == 0
-
-    def reasons():
-        findings = Program(shop.folder, environment).call("doctor", "--json").json()
-        return "".join(row["why"] for row in findings if row["check"] == "steps and rules")
-
-    with shop.running("worker", "--name=complete"), elsewhere.running("worker", "--name=other"):
-        await_that(reasons, within_s=60)
-        assert reasons().endswith("hold_rule is missing on other; step:approval is missing on other")
